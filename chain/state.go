@@ -46,8 +46,8 @@ func (s *State) RulesAt(height uint64) (r *Rules, settled bool) {
 	return s.sets.at(height), height <= s.Tip.Height+1
 }
 
-// SoloSince returns the first height from which on a key has always been the only orderer's. It returns 0 if the network has
-// another orderer now, or several.
+// SoloSince returns the first height from which on a key has always been the only orderer's. It returns 0 if the
+// network has another orderer now, or several.
 func (s *State) SoloSince(key block.PublicKey) (height uint64) {
 	for _, set := range slices.Backward(s.sets.amended) {
 		if len(set.rules.Orderers) != 1 || set.rules.Orderers[0] != key {
@@ -72,8 +72,8 @@ func (s *State) AdmittedUntil(key block.PublicKey) uint64 {
 	return 0
 }
 
-// UpgradedAt returns the height of the first block with a header of version 3, if the chain began with an older version. Otherwise
-// it returns 0.
+// UpgradedAt returns the height of the first block with a header of version 3, if the chain began with an older
+// version. Otherwise it returns 0.
 func (s *State) UpgradedAt() uint64 {
 	if s.sets.get(0).rules.Amendable() || !s.Amendable() {
 		return 0
@@ -99,27 +99,30 @@ func (s *State) ChangedAt() []uint64 {
 // MaxLimits returns upper bounds for the limits of all later blocks. Peers may have later blocks than this chain,
 // with larger limits.
 func (s *State) MaxLimits() block.Limits {
-	now, l := s.Rules().Limits, genesis.MaxLimits()
-	l.Coding, l.HeaderVersion = now.Coding, now.HeaderVersion
-	return l
+	current := s.Rules().Limits
+	limits := genesis.MaxLimits()
+	limits.Coding = current.Coding
+	limits.HeaderVersion = current.HeaderVersion
+	return limits
 }
 
 // Amendable reports whether administrators can change the rules for the next block: see Rules.Amendable.
 func (s *State) Amendable() bool { return s.Rules().Amendable() }
 
-// WithTip returns the state at another tip of this chain. No block between the two tips may have changed the rules, and the rules
-// must not be amendable.
+// WithTip returns the state at another tip of this chain. No block between the two tips may have changed the rules, and
+// the rules must not be amendable.
 func (s *State) WithTip(tip block.Tip) *State {
 	next := *s
 	next.Tip = tip
 	return &next
 }
 
-// HistoryNodes returns the nodes of the history that the block at the tip has completed. Restore needs all nodes of a chain.
+// HistoryNodes returns the nodes of the history that the block at the tip has completed. Restore needs all nodes of a
+// chain.
 func (s *State) HistoryNodes() []block.HistoryNode { return s.nodes }
 
-// Restore returns the state at a later tip of this chain. Closing are all closing blocks between the two tips, in ascending
-// order. Node returns the hash of a node that HistoryNodes has returned before.
+// Restore returns the state at a later tip of this chain. Closing are all closing blocks between the two tips, in
+// ascending order. Node returns the hash of a node that HistoryNodes has returned before.
 func (s *State) Restore(tip block.Tip, closing []*block.Block, node func(level uint8, index uint64) (block.ID, error)) (*State, error) {
 	next := &State{Tip: tip, sets: s.sets}
 	for _, b := range closing {
@@ -127,14 +130,17 @@ func (s *State) Restore(tip block.Tip, closing []*block.Block, node func(level u
 			return nil, fmt.Errorf("closing block at height %d: %w", b.Height, err)
 		}
 	}
+
 	var err error
 	next.history, err = block.RestoreHistory(next.historySizeAt(tip.Height), node)
 	return next, err
 }
 
-// historySizeAt returns the number of blocks in the history up to a height: all blocks since the first one with a header of version 3.
+// historySizeAt returns the number of blocks in the history up to a height: all blocks since the first one with a
+// header of version 3.
 func (s *State) historySizeAt(height uint64) uint64 {
-	switch upgradedAt := s.UpgradedAt(); {
+	upgradedAt := s.UpgradedAt()
+	switch {
 	case !s.Amendable() || height < upgradedAt:
 		return 0
 	case upgradedAt > 0:
@@ -148,23 +154,29 @@ func (s *State) HistorySize() uint64 { return s.history.Size() }
 
 // amend adds the rules after a closing block. The state must not be in use yet.
 func (s *State) amend(b *block.Block) error {
-	r, err := s.Rules().after(b.Txs[0])
-	if err == nil {
-		err = r.noteRenewal(s.Rules(), b.TimeNano)
-	}
-	if err == nil {
-		s.sets = s.sets.with(ruleSet{b.Height + 1, r})
-	}
-	return err
-}
-
-// CheckConfig returns an error if a block that is drafted now must not include a configuration transaction or a marker. It
-// verifies no signatures.
-func (s *State) CheckConfig(t *block.Tx, now time.Time) error {
-	r := s.Rules()
-	if err := r.CheckTx(t, s.Tip.Height+1); err != nil || t.Kind == block.KindMarker {
+	r, err := s.Rules().after(b.Txs[0]) // the change is a closing block's only transaction
+	if err != nil {
 		return err
 	}
+	if err := r.noteRenewal(s.Rules(), b.TimeNano); err != nil {
+		return err
+	}
+
+	s.sets = s.sets.with(ruleSet{from: b.Height + 1, rules: r})
+	return nil
+}
+
+// CheckConfig returns an error if a block that is drafted now must not include a configuration transaction or a marker.
+// It verifies no signatures.
+func (s *State) CheckConfig(t *block.Tx, now time.Time) error {
+	r := s.Rules()
+	if err := r.CheckTx(t, s.Tip.Height+1); err != nil {
+		return err
+	}
+	if t.Kind == block.KindMarker {
+		return nil
+	}
+
 	c, err := r.decodeChange(t)
 	if err != nil {
 		return err
@@ -173,7 +185,10 @@ func (s *State) CheckConfig(t *block.Tx, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return next.noteRenewal(r, max(now.UnixNano(), s.Tip.TimeNano+1))
+
+	// Whether a renewal is allowed depends on its block's time, which is always later than the parent's.
+	blockTime := max(now.UnixNano(), s.Tip.TimeNano+1)
+	return next.noteRenewal(r, blockTime)
 }
 
 // Draft returns the header of the next block, for an orderer to sign.
@@ -185,28 +200,37 @@ func (s *State) Draft(nowNano int64, producer block.PublicKey, txs []*block.Tx) 
 func (s *State) DraftBlock(nowNano int64, producer block.PublicKey, txs []*block.Tx) *block.Block {
 	r := s.Rules()
 	b := block.DraftBlock(r.Network, r.Limits, s.Tip, nowNano, producer, txs)
-	if h := b.Header; h.HasHistory() {
-		h.Params, h.History = r.Number, s.history.Root()
-		return b.WithHeader(block.SignedHeader{Header: h})
+	if !b.HasHistory() {
+		return b
 	}
-	return b
+
+	// Package block does not know the chain, and so leaves these fields empty.
+	h := b.Header
+	h.Params = r.Number
+	h.History = s.history.Root()
+	return b.WithHeader(block.SignedHeader{Header: h})
 }
 
 // Apply returns the state after a block. The error is ErrGap or ErrFork if the block does not extend the tip, and
 // ErrInvalid if the block breaks a rule. It is ErrHeader if the block was checked against older rules, and is not by an
-// orderer of the current ones. Apply does not check whether the block is final: see CheckFinal. Committed returns the height at which a
-// transaction has been committed, or zero.
+// orderer of the current ones. Apply does not check whether the block is final: see CheckFinal. Committed returns the
+// height at which a transaction has been committed, or zero.
 func (s *State) Apply(c *Checked, committed func(block.ID) (uint64, error)) (*State, error) {
 	b, r := c.Block, s.Rules()
+
+	// The block must extend the tip.
 	switch {
 	case b.Height == 0:
 		return nil, refusal(b, ErrInvalid, "the first height is 1")
 	case b.Height > s.Tip.Height+1:
 		return nil, refusal(b, ErrGap, "the chain ends at height %d", s.Tip.Height)
 	case b.Height <= s.Tip.Height || b.Parent != s.Tip.ID:
-		return nil, refusal(b, ErrFork, "its parent is %s, the chain's block at height %d is %s", b.Parent.Short(), s.Tip.Height, s.Tip.ID.Short())
+		return nil, refusal(b, ErrFork, "its parent is %s, the chain's block at height %d is %s",
+			b.Parent.Short(), s.Tip.Height, s.Tip.ID.Short())
 	}
-	if c.rules != r { // the rules may have changed since the block was checked; signatures do not depend on the rules
+
+	// If the rules have changed since the block was checked, it is checked again. Signatures do not depend on them.
+	if c.rules != r {
 		_, err := r.check(b, c.Seal, Verified{Header: true, Tx: func(*block.Tx) bool { return true }})
 		if errors.Is(err, ErrHeader) {
 			return nil, err
@@ -215,12 +239,17 @@ func (s *State) Apply(c *Checked, committed func(block.ID) (uint64, error)) (*St
 			return nil, refusal(b, ErrInvalid, "%w", err)
 		}
 	}
+
+	// The header must agree with the blocks below it.
 	if err := b.CheckParent(s.Tip); err != nil {
 		return nil, refusal(b, ErrInvalid, "%w", err)
 	}
 	if b.HasHistory() && b.History != s.history.Root() {
-		return nil, refusal(b, ErrInvalid, "its history has the root %s, the chain's is %s", b.History.Short(), s.history.Root().Short())
+		return nil, refusal(b, ErrInvalid, "its history has the root %s, the chain's is %s",
+			b.History.Short(), s.history.Root().Short())
 	}
+
+	// No transaction may be committed twice.
 	for _, t := range b.Txs {
 		height, err := committed(t.ID())
 		if err != nil {
@@ -230,6 +259,7 @@ func (s *State) Apply(c *Checked, committed func(block.ID) (uint64, error)) (*St
 			return nil, refusal(b, ErrInvalid, "transaction %s has been committed at height %d", t.ID(), height)
 		}
 	}
+
 	return s.after(b)
 }
 

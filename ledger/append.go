@@ -21,31 +21,38 @@ type Prepared struct {
 func (l *Ledger) Prepare(c *chain.Checked) (p *Prepared, err error) {
 	p = &Prepared{checked: c, before: l.State()}
 	b := c.Block
+
 	hasHeader := b.Height >= l.db.spans.list()[0].first && b.Height <= p.before.Tip.Height
 	if hasHeader {
 		return p, l.checkSameBlock(b)
 	}
+
 	p.after, err = l.apply(p.before, c, nil)
 	return p, err
 }
 
-// apply returns the state after a block, given the state before it. Uncommitted has the heights of transactions in blocks below it that are not in
-// the index yet.
+// apply returns the state after a block, given the state before it. Uncommitted has the heights of transactions in
+// blocks below it that are not in the index yet.
 func (l *Ledger) apply(before *chain.State, c *chain.Checked, uncommitted map[block.ID]uint64) (after *chain.State, err error) {
-	earliest, lifetime := uint64(block.MaxHeight), before.LongestLifetime()
+	// A transaction must not be committed twice. Its lifetime bounds how far back an earlier commit can be.
+	lifetime := before.LongestLifetime()
+	earliest := uint64(block.MaxHeight)
 	for _, t := range c.Block.Txs {
 		earliest = min(earliest, earliestHeight(t, lifetime))
 	}
+
 	err = l.db.viewFrom(before.UnexpiredFrom(), func(r reader) (err error) {
 		key := make([]byte, idKeySize) // used for all transactions, to save allocations
 		key[0] = prefixTx
+
 		committedAt := func(id block.ID) (height uint64, err error) {
 			if height := uncommitted[id]; height > 0 {
 				return height, nil
 			}
 			if !l.recentTxs.mayHave(id, earliest) {
-				return 0, nil
+				return 0, nil // the usual case: the filter in memory saves a read of the index
 			}
+
 			copy(key[1:], id[:])
 			entry, err := l.db.readTxEntry(r, key)
 			if errors.Is(err, ErrNotFound) {
@@ -53,6 +60,7 @@ func (l *Ledger) apply(before *chain.State, c *chain.Checked, uncommitted map[bl
 			}
 			return entry.Height, err
 		}
+
 		after, err = before.Apply(c, committedAt)
 		return err
 	})
@@ -66,7 +74,8 @@ func (l *Ledger) checkSameBlock(b *block.Block) error {
 		return err
 	}
 	if id := h.ID(); id != b.ID() {
-		return fmt.Errorf("block %s at height %d: %w: the ledger holds %s at this height", b.ID().Short(), b.Height, ErrFork, id.Short())
+		return fmt.Errorf("block %s at height %d: %w: the ledger holds %s at this height",
+			b.ID().Short(), b.Height, ErrFork, id.Short())
 	}
 	return nil
 }
@@ -86,17 +95,23 @@ func (l *Ledger) commit(p *Prepared) (err error) {
 	if err := l.checkWritable(p.checked.Block); err != nil {
 		return err
 	}
+
 	if p.before != l.State() { // another block has been committed since Prepare
-		if p, err = l.Prepare(p.checked); err != nil {
+		p, err = l.Prepare(p.checked)
+		if err != nil {
 			return err
 		}
 	}
 	if p.after == nil {
-		return nil
+		return nil // the ledger already has the block
 	}
+
+	// Prepare does not require the seal, since orderers also use it to check proposals.
 	if err := p.before.CheckFinal(p.checked); err != nil {
 		return err
 	}
+
+	// The block is valid, so any error from here on is a failure of the storage.
 	b := p.checked.Block.Compact()
 	if err := l.beginSpanIfFull(); err != nil {
 		return l.fail(b, err)
@@ -107,15 +122,16 @@ func (l *Ledger) commit(p *Prepared) (err error) {
 	if err := l.db.spans.commit(blockWrites(b, p.checked.Seal, p.after)); err != nil {
 		return l.fail(b, err)
 	}
+
 	return l.committed(p.before, p.after, b)
 }
 
-// releaseEvery is the size of the bodies after which releaseBodies releases their memory. It is small beside the rest of a node's
-// memory, and large enough that the reads cost nothing.
+// releaseEvery is the size of the bodies after which releaseBodies releases their memory. It is small beside the rest
+// of a node's memory, and large enough that the reads cost nothing.
 const releaseEvery = 8 << 20
 
-// releaseBodies releases the memory of the last bodies from time to time, after the commit of b. Badger has written them to mapped files, whose pages
-// would stay in this process's memory. The caller must hold commitLock.
+// releaseBodies releases the memory of the last bodies from time to time, after the commit of b. Badger has written
+// them to mapped files, whose pages would stay in this process's memory. The caller must hold commitLock.
 func (l *Ledger) releaseBodies(b *block.Block) {
 	l.unreleased.bytes += int(b.BodySize)
 	if l.unreleased.from == 0 {
@@ -124,9 +140,15 @@ func (l *Ledger) releaseBodies(b *block.Block) {
 	if l.unreleased.bytes < releaseEvery {
 		return
 	}
-	l.db.view(func(r reader) error { // an error would only mean that memory is not released
+
+	// The store releases the pages of a value after reading it. An error would only mean that memory is not released.
+	discard := func([]byte) error { return nil }
+	l.db.view(func(read reader) error {
 		for height := l.unreleased.from; height <= b.Height; height++ {
-			for part := 0; r(bodyKey(height, part), func([]byte) error { return nil }) == nil; part++ {
+			for part := 0; ; part++ {
+				if err := read(bodyKey(height, part), discard); err != nil {
+					break // the body has no more parts
+				}
 			}
 		}
 		return nil
@@ -146,19 +168,24 @@ func (l *Ledger) fail(b *block.Block, err error) error {
 	return fmt.Errorf("%w: %w", ErrFailed, l.failed)
 }
 
-// committed follows the commit of some blocks. It sets the state, and reopens the database if the limits have changed, or if compaction
-// may begin. The caller must hold commitLock.
+// committed follows the commit of some blocks. It sets the state, and reopens the database if the limits have changed,
+// or if compaction may begin. The caller must hold commitLock.
 func (l *Ledger) committed(before, after *chain.State, blocks ...*block.Block) (err error) {
 	for _, b := range blocks {
 		l.cache.add(b)
 		l.recentTxs.add(b)
 	}
 	l.setState(after)
-	if after.Rules() != before.Rules() || l.db.awaitsCompaction() {
-		if err = l.db.resize(); err != nil { // the blocks are durable nevertheless: the last one is the tip after the next start
-			l.failed, err = err, fmt.Errorf("%w: %w", ErrFailed, err)
+
+	mustReopen := after.Rules() != before.Rules() || l.db.awaitsCompaction()
+	if mustReopen {
+		if cause := l.db.resize(); cause != nil {
+			// The blocks are durable nevertheless: the last one is the tip after the next start.
+			l.failed = cause
+			err = fmt.Errorf("%w: %w", ErrFailed, cause)
 		}
 	}
+
 	for _, b := range blocks {
 		l.releaseBodies(b)
 	}
@@ -176,14 +203,16 @@ func (l *Ledger) checkWritable(b *block.Block) error {
 	return nil
 }
 
-// Check returns an error if the block cannot follow the tip, by the rules of its height. The block may lack its seal. The caller must
-// have verified the signatures of the header and the transactions, which do not depend on the rules. The closing block of a
-// recovery passes, although it is valid only with a seal of the administrators.
+// Check returns an error if the block cannot follow the tip, by the rules of its height. The block may lack its seal.
+// The caller must have verified the signatures of the header and the transactions, which do not depend on the rules.
+// The closing block of a recovery passes, although it is valid only with a seal of the administrators.
 func (l *Ledger) Check(b *block.Block) error {
 	if _, err := l.prepareTrusted(b); err != nil {
 		return err
 	}
-	r, _ := l.State().RulesAt(b.Height) // they are settled, since the ledger has the parent
+
+	// prepareTrusted has checked the block against the chain. What remains is the stateless validation.
+	r, _ := l.State().RulesAt(b.Height) // the rules are settled, since the ledger has the parent
 	var err error
 	if r.IsRecovery(&b.Header) && b.Params == r.Number { // prepareTrusted has checked its change
 		err = b.Check(r.Network, r.Limits)
@@ -196,11 +225,12 @@ func (l *Ledger) Check(b *block.Block) error {
 	return nil
 }
 
-// Append prepares and commits a block. The caller must have done the stateless validation, signatures included. If several
-// orderers must sign the block, Append refuses it: use Prepare and Commit.
+// Append prepares and commits a block. The caller must have done the stateless validation, signatures included. If
+// several orderers must sign the block, Append refuses it: use Prepare and Commit.
 func (l *Ledger) Append(b *block.Block) error {
 	l.commitLock <- struct{}{}
 	defer func() { <-l.commitLock }()
+
 	if err := l.checkWritable(b); err != nil {
 		return err
 	}
@@ -226,6 +256,7 @@ func blockWrites(b *block.Block, seal *block.Seal, next *chain.State) []write {
 	id, nodes := b.ID(), next.HistoryNodes()
 	const fixedWrites = 5 // the header, the block ID, the tip, the seal, and the entry of a closing block
 	w := make([]write, 0, fixedWrites+partCount(int(b.BodySize))+len(b.Txs)+len(nodes))
+
 	w = append(w,
 		write{headerKey(b.Height), b.SignedHeader.Bytes()},
 		write{idKey(prefixBlockID, id), heightValue(b.Height)},
@@ -240,7 +271,9 @@ func blockWrites(b *block.Block, seal *block.Seal, next *chain.State) []write {
 	for _, n := range nodes {
 		w = append(w, write{nodeKey(n.Level, n.Index), n.Hash[:]})
 	}
-	return appendIndex(appendBody(w, b.Height, b.Body()), b)
+
+	w = appendBody(w, b.Height, b.Body())
+	return appendIndex(w, b)
 }
 
 // appendBody appends the writes of a body's parts.
@@ -258,12 +291,15 @@ func appendBody(w []write, height uint64, body []byte) []write {
 func appendIndex(w []write, b *block.Block) []write {
 	const entryBytes = idKeySize + entrySize
 	buf := make([]byte, 0, entryBytes*len(b.Txs))
-	offset := 0
+
+	offset := 0 // of the transaction in the body
 	for i, t := range b.Txs {
 		id := t.ID()
 		entry := txEntry{Place: Place{Height: b.Height, Index: i}, offset: offset, size: t.Size()}
 		buf = append(buf, prefixTx)
-		buf = entry.appendTo(append(buf, id[:]...))
+		buf = append(buf, id[:]...)
+		buf = entry.appendTo(buf)
+
 		last := buf[i*entryBytes:] // the key and the value of this transaction
 		w = append(w, write{key: last[:idKeySize:idKeySize], value: last[idKeySize:]})
 		offset += t.Size()

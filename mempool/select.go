@@ -10,45 +10,63 @@ import (
 // Select selects transactions for the block at a height. It is fair among the sources, which are the neighbours and this
 // node's clients, and among the senders of each source. The transactions of a sender are selected in order of arrival,
 // except that one of Owe overtakes those that find no room before it in time.
-// The result includes the oldest transaction and those of Owe. After they have displaced others, the next block may omit the oldest, and
-// also those of Owe if they have taken more than half of the block.
+// The result includes the oldest transaction and those of Owe. After they have displaced others, the next block may
+// omit the oldest, and also those of Owe if they have taken more than half of the block.
 //
 // The result has at most maxCount transactions, with a total size of at most preferredBytes. A single transaction may be
-// larger, up to absoluteBytes, and is then the only one in the result. A configuration transaction is selected before all
-// others, and alone, whatever its size. Select omits transactions that were received after the time by, since other peers may
-// not have them yet. If by is the zero time, all transactions are considered.
+// larger, up to absoluteBytes, and is then the only one in the result. A configuration transaction is selected before
+// all others, and alone, whatever its size. Select omits transactions that were received after the time by, since other
+// peers may not have them yet. If by is the zero time, all transactions are considered.
 //
 // The gas limits of the result are within Config.CurrentMaxGas, except that a single transaction may exceed it.
 //
-// Select does not remove the transactions from the pool: Committed does so. If height does not follow the last block that
-// the pool knows, Select returns nil, since it could otherwise select committed transactions. After each new block, the
-// channel that Changed returns is closed.
+// Select does not remove the transactions from the pool: Committed does so. If height does not follow the last block
+// that the pool knows, Select returns nil, since it could otherwise select committed transactions. After each new
+// block, the channel that Changed returns is closed.
 func (p *Pool) Select(by time.Time, height uint64, maxCount, preferredBytes, absoluteBytes int) []*block.Tx {
 	unsentBytes := 0
 	if p.cfg.Unsent != nil {
 		unsentBytes = p.cfg.Unsent()
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if height != p.table.height+1 {
 		return nil
 	}
+
+	// A change of the rules goes first, and has its block to itself.
 	for _, e := range p.table.configs {
-		if e.tx.Kind == block.KindConfig && (by.IsZero() || !e.receivedAt.After(by)) && p.cfg.CheckConfig(e.tx) == nil {
+		if e.tx.Kind == block.KindConfig && e.isReceivedBy(by) && p.cfg.CheckConfig(e.tx) == nil {
 			return []*block.Tx{e.tx}
 		}
 	}
+
 	s := p.selectionAt(height)
-	s.maxCount, s.preferredBytes, s.absoluteBytes, s.by = maxCount, preferredBytes, absoluteBytes, by
+	s.maxCount = maxCount
+	s.preferredBytes = preferredBytes
+	s.absoluteBytes = absoluteBytes
+	s.by = by
 	s.unsent = p.unsent(unsentBytes)
-	if txs := p.selectOwed(s); len(txs) > 0 || len(s.unsent) == 0 {
+
+	// selectOwed fills a copy of s, and then makes room for the transactions of Owe.
+	txs := p.selectOwed(s)
+	if len(txs) > 0 || len(s.unsent) == 0 {
 		return txs
 	}
-	s.unsent, s.maxCount = nil, min(maxCount, 1) // nothing would wake the orderer when the link has sent them
+
+	// Only unsent transactions are left. One is selected all the same, since nothing would wake the orderer when the
+	// link has sent them.
+	s.unsent = nil
+	s.maxCount = min(maxCount, 1)
 	return s.fill(&p.table.ring)
 }
 
-// OldestEligible returns the arrival of the oldest transaction that Select can select for the block at a height, or zero if there is none.
+// isReceivedBy reports whether the entry had arrived at a time. The zero time means no limit.
+func (e *entry) isReceivedBy(t time.Time) bool { return t.IsZero() || !e.receivedAt.After(t) }
+
+// OldestEligible returns the arrival of the oldest transaction that Select can select for the block at a height, or
+// zero if there is none.
 func (p *Pool) OldestEligible(height uint64) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -66,9 +84,14 @@ func (p *Pool) OldestEligible(height uint64) time.Time {
 func (p *Pool) selectionAt(height uint64) selection {
 	limits := p.cfg.CurrentLimits()
 	return selection{
-		height: height, maxLifetime: limits.MaxLifetime, maxTxBytes: limits.MaxTxBytes, absoluteBytes: limits.MaxTxBytes,
-		checkMarker: p.cfg.CheckConfig, writers: p.cfg.CurrentWriters(), early: p.table.early,
-		gas: gasMeter{limit: p.cfg.CurrentMaxGas()},
+		height:        height,
+		maxLifetime:   limits.MaxLifetime,
+		maxTxBytes:    limits.MaxTxBytes,
+		absoluteBytes: limits.MaxTxBytes,
+		checkMarker:   p.cfg.CheckConfig,
+		writers:       p.cfg.CurrentWriters(),
+		early:         p.table.early,
+		gas:           gasMeter{limit: p.cfg.CurrentMaxGas()},
 	}
 }
 
@@ -91,34 +114,44 @@ type selection struct {
 	gas            gasMeter
 }
 
-// fill selects transactions by round-robin over the sources, and over the senders of each source. It stops when the selection
-// is full, or when no remaining transaction fits. A source has as many turns as it has entries. Then its senders join those of the common
-// source, since a single entry would otherwise lend a neighbour's turns to a sender's whole backlog.
+// fill selects transactions by round-robin over the sources, and over the senders of each source. It stops when the
+// selection is full, or when no remaining transaction fits. A source has as many turns as it has entries. Then its
+// senders join those of the common source, since a single entry would otherwise lend a neighbour's turns to a sender's
+// whole backlog.
 func (s *selection) fill(ring *list.List) []*block.Tx {
 	var sources []*sourceTurns
-	common := &sourceTurns{isDone: true}
+	common := &sourceTurns{isDone: true} // in case the ring has no common source
 	for el := ring.Front(); el != nil; el = el.Next() {
 		src := el.Value.(*source)
 		turns := &sourceTurns{next: src.ring.Front(), left: src.entries}
-		if sources = append(sources, turns); src.name == commonSource {
+		sources = append(sources, turns)
+		if src.name == commonSource {
 			common = turns
 		}
 	}
+
+	// In each round, every source has one turn. Sources without a fitting transaction are removed.
 	for len(sources) > 0 && !s.full() {
-		// In each round, every source has one turn. Sources without a fitting transaction are removed.
 		round := sources
 		sources = sources[:0] // reuses the array of round: an element is written only after it was read
 		for _, turns := range round {
-			if turns.isDone = s.full() || !turns.takeOne(s); turns.isDone {
+			if s.full() || !turns.takeOne(s) {
+				turns.isDone = true
 				continue
 			}
-			if turns.left--; turns.left > 0 || turns == common {
+
+			turns.left--
+			if turns.left > 0 || turns == common {
 				sources = append(sources, turns)
 				continue
 			}
-			// Each of its senders has had its run, since no run is longer than the sender's entries there.
-			if common.requeued = append(common.requeued, turns.requeued...); common.isDone {
-				common.isDone, sources = false, append(sources, common)
+
+			// The source has used up its turns, and the common source takes over its senders. Each of them has had its
+			// run, since no run is longer than the sender's entries there.
+			common.requeued = append(common.requeued, turns.requeued...)
+			if common.isDone {
+				common.isDone = false
+				sources = append(sources, common)
 			}
 		}
 	}
@@ -138,28 +171,47 @@ type sourceTurns struct {
 // takeOne selects one transaction of the source. It returns false if no transaction of the source fits.
 func (t *sourceTurns) takeOne(s *selection) bool {
 	for {
-		var from *entry // the next transaction of the sender whose turn it is
-		switch {
-		case t.running != nil:
-			from, t.running = t.running, nil
-		case t.next != nil:
-			snd := t.next.Value.(*sender)
-			from, t.run, t.next = snd.available.first, snd.run-snd.turns, t.next.Next()
-		case len(t.requeued) > 0:
-			from, t.run, t.requeued = t.requeued[0], 1, t.requeued[1:]
-		default:
+		from, ok := t.nextTurn()
+		if !ok {
 			return false
 		}
+
 		next, isTaken := s.takeNext(from)
-		if t.run--; t.run > 0 && next != nil {
+		t.run--
+		switch {
+		case next == nil:
+			// The sender has nothing more for this block.
+		case t.run > 0:
 			t.running = next
-		} else if next != nil {
+		default:
 			t.requeued = append(t.requeued, next)
 		}
+
 		if isTaken {
 			return true
 		}
 	}
+}
+
+// nextTurn returns the next transaction of the sender whose turn it is, or false if no sender is left.
+func (t *sourceTurns) nextTurn() (e *entry, ok bool) {
+	switch {
+	case t.running != nil: // a sender continues its run
+		e = t.running
+		t.running = nil
+	case t.next != nil: // a sender has its first turn, with what earlier blocks have left of its run
+		snd := t.next.Value.(*sender)
+		e = snd.available.first
+		t.run = snd.run - snd.turns
+		t.next = t.next.Next()
+	case len(t.requeued) > 0: // all senders have had their runs, and now take single turns
+		e = t.requeued[0]
+		t.run = 1
+		t.requeued = t.requeued[1:]
+	default:
+		return nil, false
+	}
+	return e, true
 }
 
 // full reports whether there is no room even for the smallest possible transaction.
@@ -168,13 +220,16 @@ func (s *selection) full() bool {
 }
 
 // takeNext selects the next valid transaction of a sender, beginning with e, which is in sender.available. It
-// returns the entry after that transaction. It returns nil if the sender has no more transactions. It also returns nil if
-// the transaction does not fit, since later transactions of the sender must not overtake it.
+// returns the entry after that transaction. It returns nil if the sender has no more transactions. It also returns nil
+// if the transaction does not fit, since later transactions of the sender must not overtake it.
 func (s *selection) takeNext(e *entry) (next *entry, isTaken bool) {
-	if e = s.firstValid(e); e == nil {
+	e = s.firstValid(e)
+	if e == nil {
 		return nil, false
 	}
-	if !s.owed[e.tx.ID()] { // otherwise that was the sender's turn
+
+	// An owed transaction is in the selection already, and only uses up the sender's turn.
+	if !s.owed[e.tx.ID()] {
 		if !s.isSettled(e) || !s.hasRoomFor(e.tx) {
 			return nil, false
 		}
@@ -193,7 +248,7 @@ func (s *selection) firstValid(e *entry) *entry {
 
 // isSettled reports whether the other peers are likely to have a transaction.
 func (s *selection) isSettled(e *entry) bool {
-	return (s.by.IsZero() || !e.receivedAt.After(s.by)) && !s.unsent[e]
+	return e.isReceivedBy(s.by) && !s.unsent[e]
 }
 
 func (s *selection) add(t *block.Tx) {
@@ -212,28 +267,38 @@ func (s *selection) isOverHalf() bool {
 
 // isValid reports whether a block at this height may include t among others.
 func (s *selection) isValid(t *block.Tx) bool {
-	if t.Kind == block.KindMarker && s.checkMarker(t) != nil || t.Kind == block.KindPayload && !s.writers.MayWrite(t.Sender) {
+	switch {
+	case t.Kind == block.KindConfig:
+		return false // it needs a block of its own
+	case t.Kind == block.KindMarker && s.checkMarker(t) != nil:
+		return false
+	case t.Kind == block.KindPayload && !s.writers.MayWrite(t.Sender):
 		return false
 	}
-	expiryValid := t.Expiry >= s.height && t.Expiry-s.height <= s.maxLifetime
-	return t.Kind != block.KindConfig && expiryValid && t.Size() <= min(s.absoluteBytes, s.maxTxBytes)
+
+	isInLifetime := t.Expiry >= s.height && t.Expiry-s.height <= s.maxLifetime
+	return isInLifetime && t.Size() <= min(s.absoluteBytes, s.maxTxBytes)
 }
 
-// isEligible reports whether a block at this height may include t, if need be alone. A change was checked on arrival and after each block.
-// With many writers that takes too long for each message of an orderer.
+// isEligible reports whether a block at this height may include t, if need be alone.
 func (s *selection) isEligible(t *block.Tx) bool {
-	return t.Kind == block.KindConfig && !s.early[t.ID()] || s.isValid(t)
+	if t.Kind == block.KindConfig {
+		// The pool checks a change on arrival and after each block. With many writers, it would take too long to check
+		// it again for each message of an orderer.
+		return !s.early[t.ID()]
+	}
+	return s.isValid(t)
 }
 
-// fits reports whether the selection has room for a transaction of the given size. The first transaction may be larger than
-// preferredBytes.
+// fits reports whether the selection has room for a transaction of the given size. The first transaction may be larger
+// than preferredBytes.
 func (s *selection) fits(size int) bool {
 	isFirst := len(s.txs) == 0
 	return len(s.txs) < s.maxCount && (isFirst || s.bytes+size <= s.preferredBytes)
 }
 
-// DropCommitted removes those of the transactions that the ledger has, and reports whether there were any. The pool can have such
-// transactions if the ledger has learned of their blocks only after they arrived.
+// DropCommitted removes those of the transactions that the ledger has, and reports whether there were any. The pool can
+// have such transactions if the ledger has learned of their blocks only after they arrived.
 func (p *Pool) DropCommitted(now time.Time, txs []*block.Tx) bool {
 	var committed []*block.Tx
 	for _, t := range txs {
@@ -241,6 +306,7 @@ func (p *Pool) DropCommitted(now time.Time, txs []*block.Tx) bool {
 			committed = append(committed, t)
 		}
 	}
+
 	if len(committed) > 0 {
 		p.Committed(now, 0, committed) // the pool's height never falls
 	}

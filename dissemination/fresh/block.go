@@ -87,13 +87,20 @@ func (b *entry) retrySources() {
 // Proposed adds a block that this peer has produced. Txs describes the transactions of the block. If neighbours have
 // announced the block, and its body or its shards are missing, this peer's copy replaces theirs.
 func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, sending Sending) {
-	old, asShards := e.blocks[d.ID], e.SendsShards(d) && !sending.NoShards
-	if d.Height <= e.tip.Height || old != nil && old.complete() && old.asShards == asShards && !old.isPrivate {
+	asShards := e.SendsShards(d) && !sending.NoShards
+	old := e.blocks[d.ID]
+	isSpreading := old != nil && old.complete() && old.asShards == asShards && !old.isPrivate
+	if d.Height <= e.tip.Height || isSpreading {
 		return
 	}
+
 	b := e.addOwn(now, d)
-	b.asShards, b.plannedShards = asShards, sending.PlannedShards
-	e.listing.last, e.listing.txs = b, txs
+	b.asShards = asShards
+	b.plannedShards = sending.PlannedShards
+	e.listing.last = b
+	e.listing.txs = txs
+
+	// Without shards, the announcement itself takes along the transactions that the pools probably lack.
 	if !b.asShards {
 		if e.announcer.pushOwn(now, b, txs) {
 			return
@@ -106,12 +113,15 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 	e.announcer.announceOwn(now, b, sending)
 }
 
-// addOwn adds a complete block of this peer, in place of an announced copy. The neighbours that have requested it are served.
+// addOwn adds a complete block of this peer, in place of an announced copy. The neighbours that have requested it are
+// served.
 func (e *Engine) addOwn(now time.Time, d message.Block) *entry {
 	old := e.blocks[d.ID]
 	e.above = slices.DeleteFunc(e.above, func(x *entry) bool { return x == old })
+
 	b := e.add(now, d)
-	if b.facts.Via = arrival.Own; old != nil {
+	b.facts.Via = arrival.Own
+	if old != nil {
 		b.pending = old.pending
 	}
 	e.setComplete(b)
@@ -126,58 +136,98 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 	if n == nil {
 		return 0
 	}
+
 	e.stats.Announced++
 	if m.Pulled {
 		e.puller.pullAnswered(n)
 	}
-	if !e.orderers.NeedSeal { // one of several orderers can sign a header at any height
+
+	// A header proves its height only with a single orderer. One of several can sign a header at any height.
+	if !e.orderers.NeedSeal {
 		e.heights.note(now, m.Block.Height)
 		if m.Complete {
 			n.tip = max(n.tip, m.Block.Height)
 		}
 	}
 	defer e.puller.watchGap(now)
+
 	if b := e.blocks[m.Block.ID]; b != nil {
 		return e.duplicateAnnouncement(now, b, from, m)
 	}
 	if m.Admission == message.Declined || !e.HasRoom(&m.Block) {
-		e.stats.Ignored++
-		e.puller.isFull = e.puller.isFull || m.Admission != message.Declined && e.mayHold(&m.Block)
-		for _, size := range m.PrefillSizes {
-			e.duplicateBytes += size
-		}
+		e.ignoreAnnouncement(m)
 		return 0
 	}
+	b := e.addAnnounced(now, from, m, poolSize)
+	return e.firstAnnouncement(now, b, n, m)
+}
+
+// ignoreAnnouncement counts the announcement of a block that this peer does not take.
+func (e *Engine) ignoreAnnouncement(m *message.Announce) {
+	e.stats.Ignored++
+	for _, size := range m.PrefillSizes {
+		e.duplicateBytes += size
+	}
+
+	lacksOnlyMemory := m.Admission != message.Declined && e.mayHold(&m.Block)
+	if lacksOnlyMemory {
+		e.puller.isFull = true // or pulls would bring the block again and again
+	}
+}
+
+// addAnnounced adds a neighbour's block, with those of its transactions that the pool has.
+func (e *Engine) addAnnounced(now time.Time, from wire.PeerID, m *message.Announce, poolSize PoolSize) *entry {
 	b := e.add(now, m.Block)
 	b.setStage(Gathering)
 	b.txSet = fromPool(m.Block.Txs, poolSize)
-	b.facts.Via, b.facts.From, b.facts.Hop = arrival.Push, from, m.Hop
+	b.plannedShards = m.PlannedShards
+	b.isPrivate = m.Admission == message.Private
+	b.asShards = m.Block.Coded() && !m.HasIDList
+
+	b.facts.From = from
+	b.facts.Hop = m.Hop
+	b.facts.Via = arrival.Push
 	if m.Pulled {
 		b.facts.Via = arrival.Pull
 	}
-	b.plannedShards, b.isPrivate = m.PlannedShards, m.Admission == message.Private
-	b.asShards = m.Block.Coded() && !m.HasIDList
-	isNews := !m.Pulled || b.seal != nil && n.tip <= b.block.Height // the producer of the newest block may have announced it to no peer
-	if b.asShards {
+	return b
+}
+
+// firstAnnouncement relays the announcement of a new block, and begins to fetch its missing transactions.
+func (e *Engine) firstAnnouncement(now time.Time, b *entry, from *neighbour, m *message.Announce) (newBytes int) {
+	// A pulled block is not relayed, except the newest sealed one: its producer may have announced it to no peer.
+	isNewestSealed := b.seal != nil && from.tip <= b.block.Height
+	isNews := !m.Pulled || isNewestSealed
+
+	if b.asShards { // package spread obtains the body
 		if isNews {
-			e.announcer.relay(b, from)
+			e.announcer.relay(b, from.id)
 		}
 		return 0
 	}
-	isFromLeader := e.orderers.NeedSeal && b.seal == nil && !b.isPrivate && !m.Pulled && (e.isVoter() || e.fullMesh())
-	if leader := e.orderers.Peers[b.block.Signer]; isFromLeader && e.byID[leader] != nil {
-		e.fetcher.addSource(now, b, leader, true) // its own announcement is on the way, and whoever relays it first must not delay the block
+
+	// The leader is the first source of its proposal if its own announcement is on the way. Whoever relays the
+	// announcement first must not be able to delay the block.
+	isLeadersProposal := e.orderers.NeedSeal && b.seal == nil && !b.isPrivate && !m.Pulled
+	leader := e.orderers.Peers[b.block.Signer]
+	hearsLeader := (e.isVoter() || e.fullMesh()) && e.byID[leader] != nil
+	if isLeadersProposal && hearsLeader {
+		e.fetcher.addSource(now, b, leader, true)
 	}
-	e.fetcher.addSource(now, b, from, m.Complete)
+	e.fetcher.addSource(now, b, from.id, m.Complete)
+
 	newBytes = e.addTxs(b, m.PrefillIndexes, m.PrefillSizes, nil, &b.prefill)
 	b.facts.Missing = b.missingCount
 	if !m.Pulled {
 		e.fetcher.awaitPool(now, b)
 	}
-	e.announcer.pushReceived(now, b, from, m)
+
+	// The announcement does not wait for the body.
+	e.announcer.pushReceived(now, b, from.id, m)
 	if isNews {
-		e.announcer.relay(b, from)
+		e.announcer.relay(b, from.id)
 	}
+
 	e.fetcher.proceed(now, b)
 	return newBytes
 }
@@ -187,6 +237,7 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 func (e *Engine) duplicateAnnouncement(now time.Time, b *entry, from wire.PeerID, m *message.Announce) (newBytes int) {
 	e.stats.Duplicates++
 	b.facts.DuplicateAnnouncements++
+
 	if b.asShards {
 		b.plannedShards = max(b.plannedShards, m.PlannedShards)
 	} else {
@@ -196,7 +247,9 @@ func (e *Engine) duplicateAnnouncement(now time.Time, b *entry, from wire.PeerID
 	if !m.Pulled { // the block has not been relayed yet if all earlier announcements answered pulls
 		e.announcer.relay(b, from)
 	}
-	if b.asShards || b.block.Coded() && !m.HasIDList { // the body comes as shards, or the announcement has only the known header
+
+	hasOnlyHeader := b.block.Coded() && !m.HasIDList
+	if b.asShards || hasOnlyHeader {
 		return 0
 	}
 	newBytes = e.onTxs(now, b, 0, m.PrefillIndexes, m.PrefillSizes, nil)
@@ -309,7 +362,12 @@ func (e *Engine) BodyVerified(id block.ID) {
 func (e *Engine) setComplete(b *entry) {
 	b.setStage(Complete)
 	b.txSet = txSet{count: b.count, bytes: b.block.BodyBytes} // none is missing
-	b.request, b.lateRequests, b.fullIDs, b.retryAt = nil, nil, nil, time.Time{}
+
+	b.request = nil
+	b.lateRequests = nil
+	b.fullIDs = nil
+	b.retryAt = time.Time{}
+
 	e.servePending(b)
 }
 
@@ -337,32 +395,45 @@ func (e *Engine) Accepted(now time.Time, tip block.Tip) {
 	if tip.Height <= e.tip.Height {
 		return
 	}
-	e.tip, e.puller.isFull = tip, false
+
+	e.tip = tip
+	e.puller.isFull = false
 	maps.DeleteFunc(e.seals, func(_ block.ID, m *message.Seal) bool { return m.Height <= tip.Height })
 	e.heights.note(now, tip.Height)
 	e.wasInSync = e.wasInSync || e.heights.lagOf(now, tip.Height) <= maxLagInSync
+
+	// All heights up to the tip are decided now.
 	for len(e.above) > 0 && e.above[0].block.Height <= tip.Height {
 		b := e.above[0]
 		e.above = e.above[1:]
-		if b.block.ID != tip.ID {
+		if b.block.ID == tip.ID {
+			e.accept(now, b)
+		} else {
 			e.reject(b)
-			continue
 		}
-		if b.stage < Complete { // catch-up has fetched the block before this engine completed it
-			if b.request != nil && now.Sub(b.request.sent) > e.fetcher.timeout {
-				e.fetcher.avoid(now, b.request.to)
-			}
-			e.setComplete(b)
-		}
-		b.setStage(Accepted)
-		b.sources, b.prefill = nil, prefill{}
-		e.accepted = append(e.accepted, b)
 	}
+
 	for len(e.accepted) > keptBlocks {
 		e.forget(e.accepted[0])
 		e.accepted = e.accepted[1:]
 	}
 	e.puller.watchGap(now)
+}
+
+// accept keeps a block of the chain, to answer pulls. The caller removes it from above.
+func (e *Engine) accept(now time.Time, b *entry) {
+	if b.stage < Complete { // catch-up has fetched the block before this engine completed it
+		isSourceLate := b.request != nil && now.Sub(b.request.sent) > e.fetcher.timeout
+		if isSourceLate {
+			e.fetcher.avoid(now, b.request.to)
+		}
+		e.setComplete(b)
+	}
+
+	b.setStage(Accepted)
+	b.sources = nil
+	b.prefill = prefill{}
+	e.accepted = append(e.accepted, b)
 }
 
 // Durable records that the ledger has stored an accepted block.

@@ -174,6 +174,7 @@ func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Engine {
 	cfg.FullMeshMax = cmp.Or(cfg.FullMeshMax, cfg.Full)
 	cfg.PullEvery = cmp.Or(cfg.PullEvery, DefaultPullEvery)
 	cfg.FetchTimeout = min(cmp.Or(cfg.FetchTimeout, DefaultFetchTimeout), MaxFetchTimeout)
+
 	v := &view{
 		cfg:         cfg,
 		rng:         rand.New(rand.NewPCG(seed, 0x6672657368)), // "fresh" in ASCII
@@ -186,7 +187,14 @@ func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Engine {
 	}
 	p := &puller{view: v}
 	p.schedulePull(now)
-	return &Engine{view: v, announcer: announcer{view: v}, fetcher: fetcher{view: v, puller: p, timeout: cfg.FetchTimeout}, puller: p, room: minRoom}
+
+	return &Engine{
+		view:      v,
+		announcer: announcer{view: v},
+		fetcher:   fetcher{view: v, puller: p, timeout: cfg.FetchTimeout},
+		puller:    p,
+		room:      minRoom,
+	}
 }
 
 // Effects returns the effects since the last call, in order.
@@ -218,10 +226,12 @@ func (e *Engine) PeerUp(now time.Time, p wire.PeerID, tip uint64) {
 	if found {
 		return
 	}
+
 	n := &neighbour{id: p, tip: tip}
 	e.peers = slices.Insert(e.peers, i, n)
 	e.byID[p] = n
-	if e.pullHeaders {
+
+	if e.pullHeaders { // an orderer has to know every block that was signed with its key
 		e.puller.pullFrom(now, n)
 	}
 	e.puller.watchGap(now)
@@ -233,11 +243,14 @@ func (e *Engine) PeerDown(now time.Time, p wire.PeerID) {
 	if !found {
 		return
 	}
+
 	if e.peers[i].preferred {
 		e.preferred--
 	}
 	e.peers = slices.Delete(e.peers, i, i+1)
 	delete(e.byID, p)
+
+	// The requests in both directions end with the connection. A block that loses its last source becomes a gap.
 	for _, b := range e.above {
 		b.pending = slices.DeleteFunc(b.pending, func(waiting pendingRequest) bool { return waiting.peer == p })
 		e.fetcher.dropSource(now, b, p)

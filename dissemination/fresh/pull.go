@@ -9,7 +9,11 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// puller asks neighbours for the announcements that this peer has missed.
+// puller asks neighbours for the announcements that this peer has missed. It pulls at intervals, and soon after it
+// notices a gap: a height at which others have a block that is not on its way to this peer.
+//
+//	── Pull: tip, highest wanted height, known blocks ──▶
+//	◀── Seal …, then Announce … or else Tip ──
 type puller struct {
 	*view
 	pullAt     time.Time // when the next periodic pull is due
@@ -32,11 +36,19 @@ func (p *puller) schedulePull(now time.Time) {
 func (p *puller) contiguousHeight(now time.Time) uint64 {
 	h := p.tip.Height
 	for _, b := range p.above {
+		// There may be several proposed blocks at one height. One is enough, unless another may have got the seal.
 		mayHaveLost := b.block.Height <= p.missedSeal && !p.isSealed(b)
-		if b.block.Height == h || mayHaveLost { // there may be several proposed blocks at one height
+		if b.block.Height == h || mayHaveLost {
 			continue
 		}
-		if b.block.Height != h+1 || b.isStalled() && !b.awaitsLateAnswer(now) || p.isSealed(b) && p.isOverdue(now, b) {
+		if b.block.Height != h+1 {
+			break
+		}
+
+		// A block that has stopped arriving counts as a gap, so that a pull finds another source.
+		hasNoSource := b.isStalled() && !b.awaitsLateAnswer(now)
+		lacksShards := p.isSealed(b) && p.isOverdue(now, b)
+		if hasNoSource || lacksShards {
 			break
 		}
 		h++
@@ -59,23 +71,41 @@ func (p *puller) highestSeen() uint64 {
 // watchGap schedules a pull if neighbours have blocks that this peer does not know. Otherwise it cancels a scheduled
 // pull.
 func (p *puller) watchGap(now time.Time) {
-	known, highest := p.contiguousHeight(now), p.highestSeen()
-	lacksSealed := p.missedSeal > known && highest > known
-	for _, m := range p.seals {
-		lacksSealed = lacksSealed || m.Height > known
-	}
-	if lacksSealed { // no neighbour's false height may leave that block to catch-up
-		highest = known + 1
-	}
-	if n := len(p.above); n > 0 && p.above[n-1].block.Height > known {
-		highest = p.above[n-1].block.Height // the orderer has signed this height, while heights of neighbours may be false
-	}
-	leftToCatchup := p.cfg.CatchupGap > 0 && highest > p.tip.Height+p.cfg.CatchupGap
-	if p.cfg.Mode == PushOnly || min(highest, p.lastWanted()) <= known || leftToCatchup {
+	known := p.contiguousHeight(now)
+	end := p.gapEnd(known)
+	hasGap := min(end, p.lastWanted()) > known
+	leftToCatchup := p.cfg.CatchupGap > 0 && end > p.tip.Height+p.cfg.CatchupGap
+
+	if !hasGap || leftToCatchup || p.cfg.Mode == PushOnly {
 		p.gapAt = time.Time{}
-	} else if p.gapAt.IsZero() {
+		return
+	}
+	if p.gapAt.IsZero() {
 		p.gapAt = now.Add(gapDelay)
 	}
+}
+
+// gapEnd returns the height up to which blocks are missing above known, the result of contiguousHeight. Headers and
+// seals go before the neighbours' heights, since a false height could make a small gap look like one for catch-up.
+func (p *puller) gapEnd(known uint64) uint64 {
+	if len(p.above) > 0 {
+		signed := p.above[len(p.above)-1].block.Height
+		if signed > known {
+			return signed
+		}
+	}
+
+	for _, m := range p.seals {
+		if m.Height > known {
+			return known + 1
+		}
+	}
+
+	claimed := p.highestSeen()
+	if p.missedSeal > known {
+		return min(claimed, known+1)
+	}
+	return claimed
 }
 
 // tick sends the pulls that are due. The periodic one goes to a random neighbour.
@@ -85,7 +115,7 @@ func (p *puller) tick(now time.Time) {
 	}
 	if deadline.Due(p.pullAt, now) {
 		p.schedulePull(now)
-		p.pullRandom(now, func(n *neighbour) bool { return !n.pullUntil.After(now) })
+		p.pullRandom(now, func(n *neighbour) bool { return !n.owesAnswer(now) })
 	}
 }
 
@@ -93,13 +123,20 @@ func (p *puller) tick(now time.Time) {
 // chooses any neighbour. It leaves out neighbours that have not answered the last pull yet.
 func (p *puller) pullGap(now time.Time) {
 	p.gapAt = now.Add(p.cfg.FetchTimeout) // time of the next pull if the gap is still open
+
 	next := p.contiguousHeight(now) + 1
 	p.pullRandom(now,
+		// The best source claims the block, and has answered its last pull.
 		func(n *neighbour) bool { return n.tip >= next && n.pullWait == 0 },
-		func(n *neighbour) bool { return n.tip >= next && !n.pullUntil.After(now) }, // all that claim the block have left a pull unanswered
-		func(n *neighbour) bool { return !n.pullUntil.After(now) },                  // a neighbour may know announced blocks above the height of its chain
+		// If all that claim it have left a pull unanswered, one gets another chance after its time-out.
+		func(n *neighbour) bool { return n.tip >= next && !n.owesAnswer(now) },
+		// Any other neighbour may know announced blocks above the height of its chain.
+		func(n *neighbour) bool { return !n.owesAnswer(now) },
 	)
 }
+
+// owesAnswer reports whether a pull to the neighbour is under way, and has not timed out.
+func (n *neighbour) owesAnswer(now time.Time) bool { return n.pullUntil.After(now) }
 
 // pullRandom sends a pull to a random neighbour that passes the first filter that any neighbour passes.
 func (p *puller) pullRandom(now time.Time, filters ...func(*neighbour) bool) {
@@ -115,23 +152,33 @@ func (p *puller) pullRandom(now time.Time, filters ...func(*neighbour) bool) {
 // another pull.
 func (p *puller) pullAnswered(n *neighbour) {
 	if n.pullReplies == 0 {
-		return
+		return // an unrequested answer must not postpone the pull for a gap
 	}
+
 	n.pullReplies--
-	n.pullUntil, n.pullWait = time.Time{}, 0
+	n.pullUntil = time.Time{}
+	n.pullWait = 0
 	p.gapAt = time.Time{}
 }
 
 // pullFrom sends a pull to a neighbour. The time-out doubles with each pull that the neighbour does not answer.
 func (p *puller) pullFrom(now time.Time, n *neighbour) {
+	// A block that has stopped arriving is not listed, so that the neighbour announces it and becomes a source. The
+	// list needs its own bound, since there may be several proposed blocks at each height.
 	known := make([]block.ID, 0, len(p.above))
 	for _, b := range p.above {
-		if b.isOverdue = p.isOverdue(now, b); !b.isStalled() && !b.isOverdue && len(known) < message.MaxKnown { // there may be several proposed blocks at each height
+		b.isOverdue = p.isOverdue(now, b)
+		needsSource := b.isStalled() || b.isOverdue
+		if !needsSource && len(known) < message.MaxKnown {
 			known = append(known, b.block.ID)
 		}
 	}
+
 	wait := max(n.pullWait, p.cfg.FetchTimeout)
-	n.pullUntil, n.pullWait, n.pullReplies = now.Add(wait), min(2*wait, p.cfg.maxTimeout()), pullSpan
+	n.pullUntil = now.Add(wait)
+	n.pullWait = min(2*wait, p.cfg.maxTimeout())
+	n.pullReplies = pullSpan
+
 	p.stats.Pulls++
 	p.effects.Send(n.id, &message.Pull{Tip: p.tip.Height, Upto: p.lastWanted(), Known: known, Headers: p.pullHeaders})
 }
@@ -143,44 +190,75 @@ func (e *Engine) OnPull(now time.Time, from wire.PeerID, m *message.Pull) {
 	if n == nil {
 		return
 	}
+
+	// The pull has its sender's height, which may reveal a gap of this peer.
 	n.tip = max(n.tip, m.Tip)
 	e.noteLag(now, n, m.Tip)
 	defer e.puller.watchGap(now)
-	if m.Upto <= m.Tip { // a poll, which must not keep a real pull from being answered
+
+	// A poll asks only for the height. It is exempt from pullSpacing, or it could keep a real pull from being answered.
+	isPoll := m.Upto <= m.Tip
+	if isPoll {
 		e.effects.Send(from, &message.Tip{Height: e.tip.Height})
 		return
 	}
+
 	if now.Sub(n.servedAt) < pullSpacing {
 		e.stats.PullsIgnored++
 		return
 	}
 	n.servedAt = now
+
+	// The seals go first, since the neighbour admits the blocks by them.
+	if e.orderers.NeedSeal {
+		e.sendSeals(from, m.Tip, m.Upto)
+	}
+
+	blocks := e.pulledBlocks(m)
+	if len(blocks) == 0 {
+		e.effects.Send(from, &message.Tip{Height: e.tip.Height})
+		return
+	}
+	for _, b := range blocks {
+		a := b.announcement()
+		a.Pulled = true
+		e.effects.Send(from, a)
+	}
+	e.stats.PullsAnswered++
+}
+
+// pulledBlocks returns the blocks that answer a pull: the lowest pullSpan of those that its sender lacks and can use.
+func (e *Engine) pulledBlocks(m *message.Pull) (blocks []*entry) {
 	known := make(map[block.ID]bool, len(m.Known))
 	for _, id := range m.Known {
 		known[id] = true
 	}
-	if e.orderers.NeedSeal { // first, since the neighbour admits the blocks by them
-		e.sendSeals(from, m.Tip, m.Upto)
-	}
-	sent := 0
+
 	for _, list := range [][]*entry{e.accepted, e.above} {
 		for _, b := range list {
-			inRange := b.block.Height > m.Tip && b.block.Height <= m.Upto && e.mayAnnounce(b.block.Height)
-			canAnnounce := b.complete() || m.Headers && b.stage != Refused
-			isDeclined := b.isPrivate && !m.Headers && b.block.Height > e.tip.Height && !e.isSealed(b)
-			if inRange && canAnnounce && !isDeclined && !known[b.block.ID] && sent < pullSpan {
-				a := b.announcement()
-				a.Pulled = true
-				e.effects.Send(from, a)
-				sent++
+			if len(blocks) < pullSpan && e.suitsPull(b, m) && !known[b.block.ID] {
+				blocks = append(blocks, b)
 			}
 		}
 	}
-	if sent > 0 {
-		e.stats.PullsAnswered++
-		return
+	return blocks
+}
+
+// suitsPull reports whether a block may be announced in answer to a pull.
+func (e *Engine) suitsPull(b *entry, m *message.Pull) bool {
+	height := b.block.Height
+	isInRange := height > m.Tip && height <= m.Upto
+	if !isInRange || !e.mayAnnounce(height) {
+		return false
 	}
-	e.effects.Send(from, &message.Tip{Height: e.tip.Height})
+
+	// An orderer also wants the blocks that are incomplete or private.
+	if m.Headers {
+		return b.stage != Refused
+	}
+
+	wouldBeDeclined := b.isPrivate && height > e.tip.Height && !e.isSealed(b)
+	return b.complete() && !wouldBeDeclined
 }
 
 // OnTip handles the height of a neighbour's chain. A neighbour answers a pull with its height if it has no block that
@@ -190,8 +268,10 @@ func (e *Engine) OnTip(now time.Time, from wire.PeerID, m *message.Tip) {
 	if n == nil {
 		return
 	}
+
 	e.puller.pullAnswered(n)
 	n.pullReplies = 0 // no announcements follow a Tip
+
 	n.tip = m.Height
 	e.noteLag(now, n, m.Height)
 	e.puller.watchGap(now)

@@ -10,19 +10,22 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// In a large network the pools lack the transactions of a new block, since these were routed to the orderers. If the announcement of a small
-// block took them to random neighbours, each peer would get a dozen copies. Without them, each peer would have to fetch them. So the
-// announcement travels along a tree with the transactions, and a little later to a few other neighbours without them: the eager and lazy
-// push of Plumtree (Leitão and others, 2007). A peer that the tree has missed fetches the transactions, and relays the announcement as usual.
+// In a large network the pools lack the transactions of a new block, since these were routed to the orderers. If the
+// announcement of a small block took them to random neighbours, each peer would get a dozen copies. Without them, each
+// peer would have to fetch them. So the announcement travels along a tree with the transactions, and a little later to
+// a few other neighbours without them: the eager and lazy push of Plumtree (Leitão and others, 2007). A peer that the
+// tree has missed fetches the transactions, and relays the announcement as usual.
 const (
-	// maxFloodedBytes is the size of the prefilled transactions up to which an announcement goes to random neighbours. It is about that of
-	// the rest of the announcement.
+	// maxFloodedBytes is the size of the prefilled transactions up to which an announcement goes to random neighbours.
+	// It is about that of the rest of the announcement.
 	maxFloodedBytes = 512
-	// The lazy push waits for lazyHops times the latency of a link, and for lazyMargin. By then the tree has reached most peers.
+	// The lazy push waits for lazyHops times the latency of a link, and for lazyMargin. By then the tree has reached
+	// most peers.
 	lazyHops   = 3
 	lazyMargin = 30 * time.Millisecond
-	// lazyFanout is the number of random receivers of the lazy push, besides those in a second tree, if the last block was pushed less
-	// than streamGap ago. The next block then probably reveals a gap soon. Otherwise there are as many receivers as usual.
+	// lazyFanout is the number of random receivers of the lazy push, besides those in a second tree, if the last block
+	// was pushed less than streamGap ago. The next block then probably reveals a gap soon. Otherwise there are as many
+	// receivers as usual.
 	lazyFanout = 1
 	streamGap  = 500 * time.Millisecond
 )
@@ -35,8 +38,8 @@ type PushTree struct {
 	Delay    time.Duration // the usual latency of a link
 }
 
-// SetPushTrees sets the function that returns the tree of a block, and reports whether there is one. IsOwn means that this peer has produced
-// the block.
+// SetPushTrees sets the function that returns the tree of a block, and reports whether there is one. IsOwn means that
+// this peer has produced the block.
 func (e *Engine) SetPushTrees(treeOf func(b message.Block, isOwn bool) (PushTree, bool)) {
 	e.announcer.treeOf = treeOf
 }
@@ -51,14 +54,15 @@ func (a *announcer) deadline() time.Time {
 
 // pushTree returns the tree of a block whose announcement has a prefill, and reports whether the block travels along it.
 func (a *announcer) pushTree(b *entry, p prefill) (PushTree, bool) {
-	if a.treeOf == nil || a.cfg.Mode == PullOnly || a.cfg.Fanout > 0 || !b.isSmall() || p.bytes <= maxFloodedBytes {
+	usesTrees := a.treeOf != nil && a.cfg.Mode != PullOnly && a.cfg.Fanout <= 0 // a set fan-out means random receivers
+	needsTree := b.isSmall() && p.bytes > maxFloodedBytes
+	if !usesTrees || !needsTree {
 		return PushTree{}, false
 	}
 	return a.treeOf(b.block, b.facts.Via == arrival.Own)
 }
 
-// pushOwn pushes a block that this peer has produced, and reports whether it has. The other orderers get it at once, since they have to
-// vote on it.
+// pushOwn pushes a block that this peer has produced along its tree. It returns false if the block takes no tree.
 func (a *announcer) pushOwn(now time.Time, b *entry, txs []ProposedTx) bool {
 	var p prefill
 	for i, t := range txs {
@@ -66,11 +70,19 @@ func (a *announcer) pushOwn(now time.Time, b *entry, txs []ProposedTx) bool {
 			p.add(uint32(i), t.Size, maxPrefillBytes)
 		}
 	}
+
 	tree, ok := a.pushTree(b, p)
 	if !ok {
 		return false
 	}
-	tree.Children = append(tree.Children, slices.DeleteFunc(a.ordererNeighbours(), func(id wire.PeerID) bool { return slices.Contains(tree.Children, id) })...)
+
+	// The other orderers get the block at once, since they have to vote on it.
+	for _, id := range a.ordererNeighbours() {
+		if !slices.Contains(tree.Children, id) {
+			tree.Children = append(tree.Children, id)
+		}
+	}
+
 	b.pushed = true
 	a.send(b, tree.Children, p)
 	a.pushLazily(now, b, tree)
@@ -80,24 +92,37 @@ func (a *announcer) pushOwn(now time.Time, b *entry, txs []ProposedTx) bool {
 // pushReceived relays an announcement with transactions along the block's tree. Unless the
 // announcement has come the expected way, the caller's relay sends it to random neighbours too.
 func (a *announcer) pushReceived(now time.Time, b *entry, from wire.PeerID, m *message.Announce) {
-	if b.pushed || b.isPrivate || m.Pulled || b.block.Height <= a.tip.Height || b.stage == FetchingIDs || !a.mayAnnounce(b.block.Height) {
+	isNews := !b.pushed && !m.Pulled && b.block.Height > a.tip.Height
+	mayRelay := !b.isPrivate && a.mayAnnounce(b.block.Height)
+	doubtsTxs := b.stage == FetchingIDs // they have not matched the header
+	if !isNews || !mayRelay || doubtsTxs {
 		return
 	}
+
 	var p prefill
 	for i, index := range m.PrefillIndexes {
 		p.add(index, m.PrefillSizes[i], maxPrefillBytes)
 	}
-	if p.bytes <= maxFloodedBytes && b.isSmall() && !a.fullMesh() && !b.relayed {
-		b.prefill = p // also what this peer has in its pool, since it may have routed that
+
+	// A prefill that is too small for a tree goes whole into the usual relay. That includes what this peer has in its
+	// pool: it may have routed those transactions, and then other pools lack them.
+	isFlooded := p.bytes <= maxFloodedBytes && b.isSmall() && !a.fullMesh()
+	if isFlooded && !b.relayed {
+		b.prefill = p
 	}
+
 	tree, ok := a.pushTree(b, p)
 	if !ok {
 		return
 	}
 	b.pushed = true
-	a.send(b, slices.DeleteFunc(tree.Children, func(id wire.PeerID) bool { return id == from }), p)
+	children := slices.DeleteFunc(tree.Children, func(id wire.PeerID) bool { return id == from })
+	a.send(b, children, p)
+
+	// Only an orderer pulls headers, and it expects the block from the leader: see pushOwn.
 	isFromLeader := a.pullHeaders && from == a.orderers.Peers[b.block.Signer]
-	if !b.relayed && (from == tree.Parent || isFromLeader) {
+	cameExpectedWay := from == tree.Parent || isFromLeader
+	if cameExpectedWay && !b.relayed {
 		a.pushLazily(now, b, tree)
 	}
 }
@@ -108,22 +133,42 @@ func (a *announcer) pushLazily(now time.Time, b *entry, tree PushTree) {
 	if now.Sub(a.pushedAt) < streamGap {
 		count = lazyFanout
 	}
-	isOutside := func(id wire.PeerID) bool { return id != tree.Parent && !slices.Contains(tree.Children, id) }
-	to := slices.DeleteFunc(tree.Backups, func(id wire.PeerID) bool { return !isOutside(id) })
-	to = append(to, a.sample(count, func(n *neighbour) bool { return isOutside(n.id) && !slices.Contains(to, n.id) })...)
-	b.relayed, b.prefill, a.pushedAt = true, prefill{}, now
-	a.lazy = append(a.lazy, postponed{b, to, now.Add(lazyHops*tree.Delay + lazyMargin)})
+	a.pushedAt = now
+
+	// The receivers are the children in the second tree and some random neighbours, unless the first tree covers them.
+	isInTree := func(id wire.PeerID) bool { return id == tree.Parent || slices.Contains(tree.Children, id) }
+	backups := slices.DeleteFunc(tree.Backups, isInTree)
+	random := a.sample(count, func(n *neighbour) bool { return !isInTree(n.id) && !slices.Contains(backups, n.id) })
+
+	b.relayed = true
+	b.prefill = prefill{}
+	a.lazy = append(a.lazy, postponed{
+		block: b,
+		to:    append(backups, random...),
+		at:    now.Add(lazyHops*tree.Delay + lazyMargin),
+	})
 }
 
-// announceDue sends the announcements that are due. Lazy ones go only to the neighbours that may still lack their blocks.
+// announceDue sends the announcements that are due. Lazy ones go only to the neighbours that may still lack their
+// blocks.
 func (a *announcer) announceDue(now time.Time) {
 	if deadline.Due(a.postponed.at, now) {
 		a.announcePostponed()
 	}
-	for ; len(a.lazy) > 0 && !a.lazy[0].at.After(now); a.lazy = a.lazy[1:] {
-		x := a.lazy[0]
-		if b := x.block; a.blocks[b.block.ID] == b {
-			a.announce(b, "", slices.DeleteFunc(x.to, func(p wire.PeerID) bool { return a.byID[p] == nil || a.byID[p].tip >= b.block.Height }))
+
+	for len(a.lazy) > 0 && !a.lazy[0].at.After(now) {
+		due := a.lazy[0]
+		a.lazy = a.lazy[1:]
+
+		b := due.block
+		if a.blocks[b.block.ID] != b {
+			continue // the block has been forgotten meanwhile
 		}
+
+		to := slices.DeleteFunc(due.to, func(id wire.PeerID) bool {
+			n := a.byID[id]
+			return n == nil || n.tip >= b.block.Height
+		})
+		a.announce(b, "", to)
 	}
 }

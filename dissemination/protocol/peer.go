@@ -56,19 +56,32 @@ type Peer struct {
 // New returns a peer whose chain ends at tip.
 func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 	cfg.FullMeshMax = cmp.Or(cfg.FullMeshMax, cfg.Full, wire.FullMeshMax)
-	p := &Peer{self: cfg.Self, observe: observe.New(cfg.Self, cfg.FullMeshMax, seed), commits: commitQueue{next: tip.Height + 1, waiting: map[uint64]candidate{}}}
-	p.catchup, p.noCatchup = catchup.New(seed, tip.Height, p.Preferred), cfg.NoCatchup
+	cfg.Fresh.FullMeshMax = cfg.FullMeshMax
 	if !cfg.NoCatchup {
 		cfg.Fresh.CatchupGap = cmp.Or(cfg.Fresh.CatchupGap, catchup.Gap) // package fresh leaves larger gaps to catch-up
 	}
+
+	p := &Peer{
+		self:      cfg.Self,
+		observe:   observe.New(cfg.Self, cfg.FullMeshMax, seed),
+		commits:   commitQueue{next: tip.Height + 1, waiting: map[uint64]candidate{}},
+		noCatchup: cfg.NoCatchup,
+	}
+	p.catchup = catchup.New(seed, tip.Height, p.Preferred)
 	p.observe.Announced(tip.Height)
-	cfg.Fresh.FullMeshMax = cfg.FullMeshMax
 	p.fresh = fresh.New(cfg.Fresh, seed, now, tip)
 	p.spread = spread.New(spread.Config{
-		Self: cfg.Self, PullOnly: cfg.Fresh.Mode == fresh.PullOnly, Timeout: cfg.Fresh.FetchTimeout, FullMeshMax: cfg.FullMeshMax,
+		Self:        cfg.Self,
+		PullOnly:    cfg.Fresh.Mode == fresh.PullOnly,
+		Timeout:     cfg.Fresh.FetchTimeout,
+		FullMeshMax: cfg.FullMeshMax,
 	}, seed)
+
+	// Neither of these cores requests a block that the other is about to get.
 	p.spread.SetCatchUp(p.catchup.Brings)
 	p.catchup.SetAwaited(p.spread.AwaitsSlices)
+
+	// Announcements use the trees that package spread keeps for shards.
 	p.fresh.SetTrees(p.spread.AnnouncementTargets)
 	p.fresh.SetPushTrees(func(b message.Block, isOwn bool) (fresh.PushTree, bool) {
 		tree, ok := p.spread.PushTree(b, isOwn)
@@ -123,7 +136,8 @@ func (p *Peer) addSource(now time.Time, id wire.PeerID, tip, base uint64, isUnad
 // version 11.
 func (p *Peer) SupportsObserve(now time.Time, id wire.PeerID) { p.observe.SupportsObserve(now, id) }
 
-// SupportsForests records that a neighbour keeps trees for each of several orderers, as peers do since protocol version 15.
+// SupportsForests records that a neighbour keeps trees for each of several orderers, as peers do since protocol version
+// 15.
 func (p *Peer) SupportsForests(now time.Time, id wire.PeerID) { p.spread.SupportsForests(now, id) }
 
 // Watch starts or ends the subscription to the arrivals of blocks at other peers.
@@ -170,7 +184,8 @@ func (p *Peer) SetMembers(n int) {
 	p.observe.SetMembers(n)
 }
 
-// SetKnownMembers sets the number of members including unverified ones, which shows whether this peer reaches all of them.
+// SetKnownMembers sets the number of members including unverified ones, which shows whether this peer reaches all of
+// them.
 func (p *Peer) SetKnownMembers(n int) { p.spread.SetKnownMembers(n) }
 
 // SetMemberNames sets the members' peer IDs, by the short IDs that reports of arrivals contain (message.ShortPeerID).
@@ -194,70 +209,6 @@ func (p *Peer) Network(now time.Time) cutting.Network { return p.fresh.Network(n
 
 // Lag returns how far behind the orderer this peer or the median neighbour is, whichever is further behind.
 func (p *Peer) Lag(now time.Time) time.Duration { return p.fresh.Lag(now) }
-
-// Receive handles a message. PoolSize tells which transactions of the message's block are in the pool. The driver itself
-// answers requests for stored blocks and for transactions in the pool, and does not pass them to Receive.
-func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolSize fresh.PoolSize) {
-	switch m := m.(type) {
-	case *message.Announce:
-		p.catchup.PeerTip(now, from, p.leastTip(m))
-		if p.catchup.IsDeadEnd(from, m.Block.Height) {
-			return
-		}
-		p.observe.Announced(p.believedHeight(m))
-		p.progressed(from, m.Block.ShortID(), p.fresh.OnAnnounce(now, from, m, poolSize))
-		if p.fresh.ComesAsShards(m.Block.ID) && p.fresh.Stage(m.Block.ID) == fresh.Gathering {
-			b := m.Block
-			if m.Hop == 0 && !m.Pulled { // the neighbour has produced the block
-				b.Producer = from
-			}
-			p.spread.Announced(now, from, b, m.PlannedShards, m.Complete)
-			if m.Admission == message.Private {
-				p.spread.KeepPrivate(b.ID)
-			}
-		}
-	case *message.Pull:
-		p.fresh.OnPull(now, from, m)
-		p.catchup.PeerTip(now, from, m.Tip)
-	case *message.Tip:
-		p.fresh.OnTip(now, from, m)
-		p.catchup.PeerTip(now, from, m.Height)
-	case *message.Observe:
-		p.observe.OnObserve(now, from, m)
-	case *message.Arrivals:
-		p.observe.OnArrivals(now, from, m)
-	case *message.Fetch:
-		p.fresh.OnFetch(now, from, m)
-	case *message.FetchReply:
-		p.progressed(from, message.ShortID(m.Block), p.fresh.OnFetchReply(now, from, m, poolSize))
-	case *message.Shards:
-		if p.spread.OnShards(now, from, m) {
-			p.progressed(from, m.ShortBlockID, m.Bytes)
-		}
-	case *message.GetShards:
-		p.spread.OnGetShards(now, from, m)
-	case *message.BlockComplete:
-		p.fresh.OnBlockComplete(from, m)
-		p.spread.OnBlockComplete(now, from, m)
-	case *message.ShardsAck:
-		p.spread.OnShardsAck(now, from, m)
-	case *message.Stripes:
-		p.spread.OnStripes(now, from, m)
-	case *message.Graft:
-		p.spread.OnGraft(now, from, m)
-	case *message.MissingShards:
-		p.spread.OnMissingShards(now, from, m)
-	case *message.AvailableShards:
-		p.spread.OnAvailableShards(now, from, m)
-	case *message.Chunk:
-		p.catchup.OnChunk(now, from, m)
-	case *message.Seal: // of an unknown block, so that the height is only a reason to pull: see Sealed
-		p.fresh.SealMissed(now, from, m.Height)
-	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes,
-		*message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
-		// The driver handles these messages itself.
-	}
-}
 
 // MatchLate completes blocks with transactions that have just entered the pool: see fresh.Engine.MatchLate.
 func (p *Peer) MatchLate(now time.Time, match func(id block.ID, missing []uint32) fresh.PoolSize) (awaitsMore bool) {
@@ -283,9 +234,11 @@ func (p *Peer) Dropped(now time.Time, to wire.PeerID, m message.Message) {
 		p.RangeFailed(now, to, m.RequestID)
 	case *message.Shards:
 		p.spread.Dropped(to, m)
-	case *message.Announce, *message.Pull, *message.Tip, *message.FetchReply, *message.Chunk, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards,
-		*message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory, *message.Want, *message.Txs, *message.Routes,
-		*message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
+	case *message.Announce, *message.Pull, *message.Tip, *message.FetchReply, *message.Chunk, *message.BlockComplete,
+		*message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards,
+		*message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory,
+		*message.Want, *message.Txs, *message.Routes, *message.Manifest, *message.Slice, *message.GetSlices,
+		*message.Relaying:
 		// Pulls and time-outs repair the loss of these messages.
 	}
 }
@@ -348,26 +301,37 @@ func (p *Peer) enqueue(c candidate) {
 // Accepted is an answer to Append: the block is in the chain. Answers to Append arrive in order of height. Accepted
 // returns how the block arrived.
 func (p *Peer) Accepted(now time.Time, tip block.Tip) arrival.Facts {
-	c := p.commits.pop()
-	facts := arrival.Facts{Via: c.via, From: c.from}
-	shards, senders, redundantBytes := p.spread.Facts(tip.ID)
-	announced, ok := p.fresh.Facts(tip.ID)
-	switch {
-	case !ok: // the block was never announced
-	case c.via == arrival.CatchUp:
-		facts.DuplicateBytes, facts.DuplicateAnnouncements = announced.DuplicateBytes, announced.DuplicateAnnouncements
-	default:
-		facts = announced
-		facts.DuplicateBytes += redundantBytes
-		if facts.Via == arrival.Push && p.spread.MostlyShards(tip.ID) {
-			facts.Via = arrival.Shards
-		}
-	}
-	facts.ShardsIn, facts.ShardsFrom, facts.RedundantShardBytes = shards, senders, redundantBytes
+	appended := p.commits.pop()
+	facts := p.arrivalOf(tip.ID, appended)
+
 	maps.DeleteFunc(p.seals.unsealed, func(_ block.ID, c candidate) bool { return c.block.Height <= tip.Height })
 	p.fresh.Accepted(now, tip)
 	p.spread.Accepted(now, tip)
 	p.catchup.Accepted(now, tip.Height)
+	return facts
+}
+
+// arrivalOf combines what the cores know about the arrival of a block.
+func (p *Peer) arrivalOf(id block.ID, c candidate) arrival.Facts {
+	shards, senders, redundantBytes := p.spread.Facts(id)
+	announced, wasAnnounced := p.fresh.Facts(id)
+
+	facts := arrival.Facts{Via: c.via, From: c.from}
+	switch {
+	case wasAnnounced && c.via == arrival.CatchUp:
+		facts.DuplicateBytes = announced.DuplicateBytes
+		facts.DuplicateAnnouncements = announced.DuplicateAnnouncements
+	case wasAnnounced:
+		facts = announced
+		facts.DuplicateBytes += redundantBytes
+		if facts.Via == arrival.Push && p.spread.MostlyShards(id) {
+			facts.Via = arrival.Shards
+		}
+	}
+
+	facts.ShardsIn = shards
+	facts.ShardsFrom = senders
+	facts.RedundantShardBytes = redundantBytes
 	return facts.WithDeprecated()
 }
 
@@ -377,8 +341,9 @@ func (p *Peer) Refused(now time.Time, id block.ID) {
 	p.Rejected(now, id)
 }
 
-// RulesChanged handles a block that has changed the rules. The block must be the tip, and have been accepted. All blocks above
-// it that this peer knows were checked against the old rules, and so are invalid: their producers are former orderers.
+// RulesChanged handles a block that has changed the rules. The block must be the tip, and have been accepted. All
+// blocks above it that this peer knows were checked against the old rules, and so are invalid: their producers are
+// former orderers.
 func (p *Peer) RulesChanged(now time.Time, tip block.Tip) {
 	p.dropCandidates(tip)
 	p.fresh.RejectAboveTip(now)
@@ -403,14 +368,18 @@ func (p *Peer) Effects() []effect.Effect {
 			p.fresh.Rebuilding(r.Block)
 		}
 	}
+
 	list := p.fresh.Effects()
 	for _, x := range list {
 		if f, ok := x.(effect.Forget); ok {
 			p.spread.Forget(f.Block)
 		}
 	}
-	list = join(join(list, shards), p.catchup.Effects())
-	return join(join(list, p.observe.Effects()), p.appends.Drain())
+
+	list = join(list, shards) // after the announcements, without which no peer can verify shards
+	list = join(list, p.catchup.Effects())
+	list = join(list, p.observe.Effects())
+	return join(list, p.appends.Drain())
 }
 
 // join appends b to a. Mostly one of the lists is empty, so that nothing is copied.
@@ -452,7 +421,13 @@ type Stats struct {
 
 // Stats returns the counts so far.
 func (p *Peer) Stats() Stats {
-	s := Stats{Fresh: p.fresh.Stats(), Spread: p.spread.Stats(), Catchup: p.catchup.Stats(), Height: p.fresh.Tip().Height, Pending: p.fresh.Pending()}
+	s := Stats{
+		Fresh:   p.fresh.Stats(),
+		Spread:  p.spread.Stats(),
+		Catchup: p.catchup.Stats(),
+		Height:  p.fresh.Tip().Height,
+		Pending: p.fresh.Pending(),
+	}
 	s.DuplicateBytes = p.fresh.DuplicateBytes() + s.Spread.DuplicateBytes
 	return s
 }

@@ -74,13 +74,26 @@ type Stats struct {
 // New returns the spreader of a peer.
 func New(cfg Config, seed uint64) *Spreader {
 	v := &view{
-		cfg: cfg, rng: rand.New(rand.NewPCG(seed, 0x737072656164)), // "spread" in ASCII
-		peers: make([]*neighbour, 0, wire.UsualNeighbours), byID: make(map[wire.PeerID]*neighbour, wire.UsualNeighbours), blocks: map[uint64]*entry{},
+		cfg:    cfg,
+		rng:    rand.New(rand.NewPCG(seed, 0x737072656164)), // "spread" in ASCII
+		peers:  make([]*neighbour, 0, wire.UsualNeighbours),
+		byID:   make(map[wire.PeerID]*neighbour, wire.UsualNeighbours),
+		blocks: map[uint64]*entry{},
 	}
-	shared, p := newForest(v, nil, 0), &pacer{view: v, window: firstWindow, rate: firstRate}
+	shared := newForest(v, nil, 0)
+	p := &pacer{view: v, window: firstWindow, rate: firstRate}
+
 	return &Spreader{
-		view: v, shared: shared, forests: []*forest{shared}, pacer: p,
-		sender:    sender{view: v, pacer: p, mesh: meshRelays{view: v, pacer: p}, model: sendModel{missingShare: firstMissingShare, lossShare: firstLossShare}},
+		view:    v,
+		shared:  shared,
+		forests: []*forest{shared},
+		pacer:   p,
+		sender: sender{
+			view:  v,
+			pacer: p,
+			mesh:  meshRelays{view: v, pacer: p},
+			model: sendModel{missingShare: firstMissingShare, lossShare: firstLossShare},
+		},
 		requester: requester{view: v, timeout: cmp.Or(cfg.Timeout, DefaultTimeout), stripeInterval: firstGap},
 	}
 }
@@ -109,17 +122,22 @@ func (s *Spreader) joinForests(wasFullMesh bool) {
 
 // PeerUp adds an active neighbour.
 func (s *Spreader) PeerUp(now time.Time, p wire.PeerID) {
-	if i, found := s.find(p); !found {
-		n := &neighbour{id: p, connectedAt: now, ownLinks: make([]treeLink, len(s.forests)-1)}
-		if s.sender.mesh.hasProduced {
-			n.relay.probation = &probation{}
-		}
-		wasFullMesh := s.fullMesh()
-		s.peers = slices.Insert(s.peers, i, n)
-		s.byID[p] = n
-		s.shared.announceStripes(now, n)
-		s.joinForests(wasFullMesh)
+	i, found := s.find(p)
+	if found {
+		return
 	}
+
+	n := &neighbour{id: p, connectedAt: now, ownLinks: make([]treeLink, len(s.forests)-1)}
+	if s.sender.mesh.hasProduced {
+		n.relay.probation = &probation{} // a new relay has to pass a probe before cold blocks depend on it
+	}
+
+	wasFullMesh := s.fullMesh()
+	s.peers = slices.Insert(s.peers, i, n)
+	s.byID[p] = n
+
+	s.shared.announceStripes(now, n)
+	s.joinForests(wasFullMesh)
 }
 
 // PeerDown removes a neighbour.
@@ -128,9 +146,11 @@ func (s *Spreader) PeerDown(now time.Time, p wire.PeerID) {
 	if !found {
 		return
 	}
+
 	n := s.peers[i]
 	s.peers = slices.Delete(s.peers, i, i+1)
 	delete(s.byID, p)
+
 	for _, f := range s.forests {
 		f.leaveTrees(now, n)
 	}
@@ -143,16 +163,28 @@ func (s *Spreader) PeerDown(now time.Time, p wire.PeerID) {
 
 // addBlock adds a block.
 func (s *Spreader) addBlock(now time.Time, d message.Block) *entry {
-	if other := s.blocks[d.ShortID()]; other != nil { // a malicious producer can create two blocks with the same short ID
+	// A malicious producer can create two blocks with the same short ID.
+	if other := s.blocks[d.ShortID()]; other != nil {
 		s.forgetBlock(other)
 	}
+
 	b := &entry{
-		block: d, forest: s.forestFor(d.Signer), firstSeen: now, pace: pace{busyAt: now}, list: newCodedPart(message.PartIDList, d.IDListCode), body: newCodedPart(message.PartBody, d.BodyCode),
-		poolMisses: d.BodyCode.Data, completePeers: map[wire.PeerID]bool{},
-		retry: retry{after: map[wire.PeerID]time.Time{}}, stats: blockStats{senders: map[wire.PeerID]int{}},
+		block:         d,
+		forest:        s.forestFor(d.Signer),
+		firstSeen:     now,
+		pace:          pace{busyAt: now},
+		list:          newCodedPart(message.PartIDList, d.IDListCode),
+		body:          newCodedPart(message.PartBody, d.BodyCode),
+		poolMisses:    d.BodyCode.Data,
+		completePeers: map[wire.PeerID]bool{},
+		retry:         retry{after: map[wire.PeerID]time.Time{}},
+		stats:         blockStats{senders: map[wire.PeerID]int{}},
 	}
+
 	s.blocks[d.ShortID()] = b
-	i, _ := slices.BinarySearchFunc(s.byHeight, d.Height, func(b *entry, h uint64) int { return cmp.Compare(b.block.Height, h) })
+	i, _ := slices.BinarySearchFunc(s.byHeight, d.Height, func(b *entry, h uint64) int {
+		return cmp.Compare(b.block.Height, h)
+	})
 	s.byHeight = slices.Insert(s.byHeight, i, b)
 	s.watchDeadline(b)
 	b.isolatedPeers = s.isolatedPeers()
@@ -162,35 +194,49 @@ func (s *Spreader) addBlock(now time.Time, d message.Block) *entry {
 // Announced adds a block that a neighbour has announced. Planned is the number of the body's leaves that the producer
 // sends unrequested. Complete means that the neighbour has the whole block.
 func (s *Spreader) Announced(now time.Time, from wire.PeerID, d message.Block, planned int, complete bool) {
-	b, producer := s.entry(d.ID), d.Producer
+	claimant := d.Producer
 	d.Producer = ""
+
+	b := s.entry(d.ID)
 	if b == nil {
 		b = s.addBlock(now, d)
-		s.early.forget(func(x earlyShards) bool { // the driver can verify them now
-			if x.msg.ShortBlockID == d.ShortID() {
-				s.effects.Add(effect.Recheck{From: x.from.id, Msg: x.msg})
-			}
-			return x.msg.ShortBlockID == d.ShortID()
-		})
+		s.recheckEarly(d.ShortID())
 		if s.isOneOfSeveral() {
 			b.rescue.at = now.Add(rescueInterval)
 		}
 	}
-	if producer != "" && (b.block.Producer == "" || s.orderers.Has(producer)) { // the first claim counts, unless an orderer's follows
-		b.block.Producer = producer
+
+	// Any neighbour can claim to be the producer. The first claim counts, unless an orderer's follows.
+	if claimant != "" && (b.block.Producer == "" || s.orderers.Has(claimant)) {
+		b.block.Producer = claimant
 	}
-	if planned > 0 && (b.planned == 0 || s.isProducerOf(b, from)) { // the producer's number replaces a number that another peer has relayed
+
+	// Likewise the producer's number of planned leaves replaces a number that another peer has relayed.
+	if planned > 0 && (b.planned == 0 || s.isProducerOf(b, from)) {
 		b.planned = planned
 		if b.pace.lastAt.IsZero() {
 			b.pace.lastAt = now
 		}
 	}
+
+	// The neighbour can now be asked for missing leaves.
 	if complete {
 		b.completePeers[from] = true
 	} else if !slices.Contains(b.announcers, from) && len(b.announcers) < maxRequests {
 		b.announcers = append(b.announcers, from)
 	}
 	s.requester.proceed(now, b)
+}
+
+// recheckEarly returns the shards that have overtaken a block's announcement to the driver, which can verify them now.
+func (s *Spreader) recheckEarly(shortID uint64) {
+	s.early.forget(func(x earlyShards) bool {
+		if x.msg.ShortBlockID != shortID {
+			return false
+		}
+		s.effects.Add(effect.Recheck{From: x.from.id, Msg: x.msg})
+		return true
+	})
 }
 
 // Forget removes a block.
@@ -207,117 +253,6 @@ func (s *Spreader) forgetBlock(b *entry) {
 	s.pacer.drop(func(x *shardBatch) bool { return x.block == b })
 }
 
-// OnShards handles a message with shards. If the block is known, the driver has verified the shards against the root
-// in the block's header. OnShards reports whether any leaf was new.
-func (s *Spreader) OnShards(now time.Time, from wire.PeerID, m *message.Shards) (isNew bool) {
-	b, n := s.blocks[m.ShortBlockID], s.byID[from]
-	if n == nil {
-		return false
-	}
-	if m.Bytes == 0 {
-		if b != nil {
-			s.requester.requestRefused(now, b, from, m.Part)
-		}
-		return false
-	}
-	s.stats.Shards++
-	if b == nil {
-		s.stats.Early++
-		s.early.keep(now, n, m)
-		return false
-	}
-	fromProducer := (m.Relay || m.Striped) && (from == s.producerOf(b) || from == s.orderers.Peers[b.block.Signer]) // another orderer may claim the block
-	if fromProducer || m.Relay && !s.fullMesh() {                                                                   // the sender paces its shards by acknowledgements
-		s.effects.Send(from, &message.ShardsAck{ShortBlockID: m.ShortBlockID, Part: m.Part, First: m.Span.First})
-	}
-	c := b.part(m.Part)
-	if c.geometry.Check(m.Span) != nil { // cannot happen, since the driver has checked the span
-		return false
-	}
-	newLeaves := c.missing(m.Span)
-	n.missedBlocks = 0
-	redundant := m.Bytes - newLeaves*c.geometry.LeafBytes()
-	s.stats.DuplicateBytes += redundant
-	b.stats.redundantBytes += redundant
-	if newLeaves == 0 {
-		s.stats.Redundant++
-		s.onKnownShards(now, b, n, m)
-		return false
-	}
-	b.stats.messages++
-	b.stats.senders[from]++
-	n.hasDelivered = true
-	s.onNewShards(now, b, n, m)
-	return true
-}
-
-// onKnownShards handles shards without any new leaf. It relays the shards if other peers may lack them.
-func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *message.Shards) {
-	s.requester.closeRequests(now, b, from, m)
-	isExtra := m.Relay && m.Striped && s.isProducerOf(b, from.id) // the producer sends these leaves since many peers lack them
-	// Children in the stripe may lack the shards. Only the parent is believed, or any member could repeat a block along a whole tree.
-	isAwaited := b.isDetour(m) && b.forest.byStripe[m.ViaStripe-1].parent == from || !b.isDetour(m) && m.Striped && b.part(m.Part).owed.take(m.Span) > 0
-	if !isExtra && !isAwaited {
-		return
-	}
-	out := *m
-	out.Data, out.Proof = nil, nil // the driver has not verified them, and attaches this peer's own copy
-	if isExtra {
-		s.relayShards(b, from.id, &out)
-	}
-	if isAwaited {
-		s.relayAlongStripe(b, from.id, &out)
-	}
-}
-
-// onNewShards adds shards to a block, relays them, and proceeds with the block.
-func (s *Spreader) onNewShards(now time.Time, b *entry, from *neighbour, m *message.Shards) {
-	b.part(m.Part).addSpan(m.Span)
-	b.progress(now)
-	s.requester.noteSender(now, b, from)
-	b.noteBundles(m)
-	s.requester.noteStripe(now, b, from, m)
-	s.requester.closeRequests(now, b, from, m)
-	s.relayShards(b, from.id, m)
-	s.servePending(b, func(waiting *pendingRequest) bool { return waiting.part == m.Part && waiting.leaves.any(m.Span) })
-	s.requester.rebuild(b)
-	if b.planned == 0 || !now.Before(b.retry.checkAt) { // otherwise Tick calls proceed at checkAt, which is early enough
-		s.requester.proceed(now, b)
-	}
-}
-
-// relayShards relays shards. If the producer has sent them to this peer as a relay, they go to all neighbours that may
-// lack them. Otherwise they go along their stripes.
-func (s *Spreader) relayShards(b *entry, from wire.PeerID, m *message.Shards) {
-	if s.cfg.PullOnly {
-		return
-	}
-	if !m.Relay || !s.isProducerOf(b, from) {
-		s.relayAlongStripe(b, from, m)
-		return
-	}
-	c := b.part(m.Part)
-	if c.relayed.has(m.Span.First) {
-		return
-	}
-	for i := range m.Span.Leaves {
-		c.relayed.add(m.Span.First + i)
-	}
-	var to []wire.PeerID
-	own, _ := s.find(s.cfg.Self) // each relay begins with another neighbour, so that no neighbour is the last one for all relays
-	for i := range s.peers {
-		if n := s.peers[(own+i)%len(s.peers)]; n.id != from && s.relaysTo(b, n) {
-			to = append(to, n.id)
-		}
-	}
-	if len(to) > 0 && s.spendShare(b, m, len(to)) {
-		s.stats.Relayed += uint64(len(to))
-		out := *m // the proof stays as it is, since the receivers have the same earlier proofs as this peer
-		out.Relay, out.Striped = false, false
-		s.effects.Add(effect.Send{To: to, Msg: &out})
-	}
-}
-
 // IDListDecoded records that the ID list of a block has been decoded. Pooled reports which symbols of the body the
 // pool has.
 func (s *Spreader) IDListDecoded(now time.Time, id block.ID, pooled func(symbol int) bool) {
@@ -325,11 +260,13 @@ func (s *Spreader) IDListDecoded(now time.Time, id block.ID, pooled func(symbol 
 	if b == nil || b.body.complete {
 		return
 	}
+
 	s.requester.noteMatched(now, b)
 	b.list.setComplete()
 	b.idListDecoded = true
 	b.body.setPooled(pooled)
 	b.poolMisses = b.body.geometry.Data - b.body.pooled.count()
+
 	s.servePending(b, func(*pendingRequest) bool { return true })
 	s.requester.proceed(now, b)
 }
@@ -341,6 +278,7 @@ func (s *Spreader) BodyMismatched(now time.Time, id block.ID) {
 	if b == nil || b.body.complete {
 		return
 	}
+
 	b.body = newCodedPart(message.PartBody, b.block.BodyCode) // the failed rebuild has discarded the shards
 	b.poolMisses = b.body.geometry.Data
 	b.poolWait = poolWait{} // the pool would give the wrong transaction again
@@ -353,23 +291,37 @@ func (s *Spreader) Completed(now time.Time, id block.ID) {
 	if b == nil || b.body.complete {
 		return
 	}
+
+	// This peer needs nothing more.
 	b.list.setComplete()
 	b.body.setComplete()
-	b.retry.open, b.retry.checkAt, b.rescue.at = nil, time.Time{}, time.Time{}
+	b.retry.open = nil
+	b.retry.checkAt = time.Time{}
+	b.rescue.at = time.Time{}
+
+	// It can now give its neighbours every leaf that they wait for.
 	s.servePending(b, func(*pendingRequest) bool { return true })
 	s.sendAllAvailable(b)
 	b.repair.offers = nil
 	s.completeStripes(now, b)
+
+	// With this report the producer sizes the parity of later blocks, and finds relays that withhold shards.
 	if b.planned > 0 {
-		s.sendAll(s.reportsGoTo(b), &message.BlockComplete{ShortBlockID: b.block.ShortID(), PoolMisses: b.poolMisses, Outstanding: runsOf(b.awaited(b.body))})
+		s.sendAll(s.reportsGoTo(b), &message.BlockComplete{
+			ShortBlockID: b.block.ShortID(),
+			PoolMisses:   b.poolMisses,
+			Outstanding:  runsOf(b.awaited(b.body)),
+		})
 	}
+
 	s.unwatchIdle()
 	for len(s.byHeight) > keptBlocks && s.byHeight[0].body.complete {
 		s.forgetBlock(s.byHeight[0])
 	}
 }
 
-// Accepted records that the chain has a new tip. The blocks that have lost against it are forgotten first, or they would count as accepted.
+// Accepted records that the chain has a new tip. The blocks that have lost against it are forgotten first, or they
+// would count as accepted.
 func (s *Spreader) Accepted(now time.Time, tip block.Tip) {
 	s.tip = tip.Height
 	for i := len(s.byHeight) - 1; i >= 0 && s.byHeight[i].block.Height >= tip.Height; i-- {
@@ -402,6 +354,7 @@ func (s *Spreader) OnBlockComplete(now time.Time, from wire.PeerID, m *message.B
 	if b == nil || n == nil {
 		return
 	}
+
 	n.relay.silent = false
 	b.completePeers[from] = true
 	if b.source != nil {

@@ -3,18 +3,19 @@
 //
 // This package is for contributors.
 //
-// In a network that is no full mesh, gossip costs each peer about three copies of a transaction. So a transaction is routed to
-// the orderers, and its block brings it to all other peers. docs/spec/transactions.md specifies the protocol. The routes are in
-// table.go, forwarding in relay.go, and the fallback to gossip in timeout.go.
+// In a network that is no full mesh, gossip costs each peer about three copies of a transaction. So a transaction is
+// routed to the orderers, and its block brings it to all other peers. docs/spec/transactions.md specifies the protocol.
+// The routes are in table.go, forwarding in relay.go, and the fallback to gossip in timeout.go.
 //
 // Invariants:
 //
-//   - This peer retries its clients' transactions first-hand, oldest first, until they leave the pool: in every topology, and however they
-//     left at first. An orderer that becomes reachable gets those that are pending.
-//   - In a full mesh the link from the origin to each orderer carries all its batches or their manifests, in their order, and nobody forwards any but
-//     retries, which begin with the oldest. So no copy arrives before an earlier transaction, whoever leads.
-//   - In maxFlightAge a peer forwards a transaction to an orderer at most once as excess, once within a window, and once as a retry. So
-//     loops end.
+//   - This peer retries its clients' transactions first-hand, oldest first, until they leave the pool: in every
+//     topology, and however they left at first. An orderer that becomes reachable gets those that are pending.
+//   - In a full mesh the link from the origin to each orderer carries all its batches or their manifests, in their
+//     order, and nobody forwards any but retries, which begin with the oldest. So no copy arrives before an earlier
+//     transaction, whoever leads.
+//   - In maxFlightAge a peer forwards a transaction to an orderer at most once as excess, once within a window, and
+//     once as a retry. So loops end.
 //   - An effect shares no slice that the core changes.
 //   - Distances are claims. They only choose the next hop, and nobody is penalized for a transaction that is late.
 //   - The memory for each neighbour's transactions is bounded.
@@ -47,10 +48,11 @@ type Config struct {
 	Gossip bool
 	// Preferred reports whether a neighbour is less likely to be an attacker's identity. Optional.
 	Preferred func(wire.PeerID) bool
-	// InPool reports whether the pool has a transaction. It may have expired, or been committed before the core learned of it.
-	// Nil means that neither happens.
+	// InPool reports whether the pool has a transaction. It may have expired, or been committed before the core learned
+	// of it. Nil means that neither happens.
 	InPool func(block.ID) bool
-	// Pending returns the pool's transactions of this peer's clients, in order of arrival, also those from before a restart.
+	// Pending returns the pool's transactions of this peer's clients, in order of arrival, also those from before a
+	// restart.
 	Pending func() []*block.Tx
 	// Queued returns how many bytes wait for the lane of transactions to a neighbour. Optional.
 	Queued func(wire.PeerID) int
@@ -68,8 +70,8 @@ type Send struct {
 	Own bool // full queues throttle this peer's clients, whose transactions the message has
 }
 
-// Overflowed reports whether the throttle has to shrink if the queues of a number of recipients are full. A few dead or slow neighbours
-// must not throttle this peer's clients.
+// Overflowed reports whether the throttle has to shrink if the queues of a number of recipients are full. A few dead or
+// slow neighbours must not throttle this peer's clients.
 func (s Send) Overflowed(full int) bool { return s.Own && 2*full > len(s.To) }
 
 // Gossip publishes a batch by GossipSub.
@@ -134,9 +136,15 @@ type Core struct {
 func New(cfg Config, seed uint64) *Core {
 	rng := rand.New(rand.NewPCG(seed, 0x726f757465)) // "route", so that other cores with this seed draw other numbers
 	c := &Core{
-		cfg: cfg, rng: rng, table: table{cfg: cfg, byID: map[wire.PeerID]*neighbour{}},
-		flights: flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}, used: map[account]usage{}},
-		slices:  txslice.New(cfg.Self, seed),
+		cfg:   cfg,
+		rng:   rng,
+		table: table{cfg: cfg, byID: map[wire.PeerID]*neighbour{}},
+		flights: flights{
+			byID:   map[block.ID]*flight{},
+			lastOf: map[block.PublicKey]*flight{},
+			used:   map[account]usage{},
+		},
+		slices: txslice.New(cfg.Self, seed),
 	}
 	c.slices.SetQueued(cfg.Queued)
 	return c
@@ -177,26 +185,35 @@ func (c *Core) SetMembers(now time.Time, n int) {
 	}
 }
 
-// SetBehind sets whether this peer would drop transactions that are valid at the tip of the chain. It then advertises no routes.
+// SetBehind sets whether this peer would drop transactions that are valid at the tip of the chain. It then advertises
+// no routes.
 func (c *Core) SetBehind(now time.Time, isBehind bool) {
 	c.table.isBehind = isBehind
 	c.reroute(now)
 }
 
-// PeerUp adds a neighbour. Routes says whether its software routes transactions. Delay is the link's latency; zero means unknown.
+// PeerUp adds a neighbour. Routes says whether its software routes transactions. Delay is the link's latency; zero
+// means unknown.
 func (c *Core) PeerUp(now time.Time, id wire.PeerID, routes bool, delay time.Duration) {
 	if c.table.byID[id] != nil {
 		return
 	}
-	n := &neighbour{id: id, routes: routes, turn: c.retries, delay: cmp.Or(delay, defaultDelay) + time.Duration(c.rng.Int64N(int64(dither)))}
-	c.table.byID[id], c.table.neighbours = n, append(c.table.neighbours, n)
+
+	delay = cmp.Or(delay, defaultDelay)
+	delay += time.Duration(c.rng.Int64N(int64(dither)))
+	n := &neighbour{id: id, routes: routes, turn: c.retries, delay: delay}
+	c.table.byID[id] = n
+	c.table.neighbours = append(c.table.neighbours, n)
+
+	// Otherwise the neighbour would learn the routes only when they change.
 	if routes && len(c.table.advertised) > 0 {
 		c.effects = append(c.effects, Send{To: []wire.PeerID{id}, Msg: &message.Routes{List: c.table.advertised}})
 	}
 	c.reroute(now)
 }
 
-// PeerLeaving avoids a neighbour whose connection is about to end, so that no transaction is on its way through it by then.
+// PeerLeaving avoids a neighbour whose connection is about to end, so that no transaction is on its way through it by
+// then.
 func (c *Core) PeerLeaving(now time.Time, id wire.PeerID) {
 	if n := c.table.byID[id]; n != nil && n.leavingSince.IsZero() {
 		n.leavingSince = now
@@ -207,35 +224,53 @@ func (c *Core) PeerLeaving(now time.Time, id wire.PeerID) {
 
 // PeerDown removes a neighbour.
 func (c *Core) PeerDown(now time.Time, id wire.PeerID) {
-	if n := c.table.byID[id]; n != nil {
-		c.slices.PeerDown(now, id)
-		delete(c.table.byID, id)
-		c.table.neighbours = slices.DeleteFunc(c.table.neighbours, func(other *neighbour) bool { return other == n })
-		c.fallBackIf(func(f *flight) bool { return f.via == n })
-		c.reroute(now)
+	n := c.table.byID[id]
+	if n == nil {
+		return
 	}
+
+	c.slices.PeerDown(now, id)
+	delete(c.table.byID, id)
+	c.table.neighbours = slices.DeleteFunc(c.table.neighbours, func(other *neighbour) bool { return other == n })
+
+	// What was routed through the neighbour may be lost.
+	c.fallBackIf(func(f *flight) bool { return f.via == n })
+	c.reroute(now)
 }
 
 // OnRoutes handles the distances that a neighbour advertises.
 func (c *Core) OnRoutes(now time.Time, from wire.PeerID, m *message.Routes) {
-	if n := c.table.byID[from]; n != nil {
-		n.advertised = m.List
-		if slices.ContainsFunc(c.table.orderers, func(d destination) bool { return d.hop == n || c.table.hopsVia(n, &d) < d.hops }) {
-			c.reroute(now)
-		}
+	n := c.table.byID[from]
+	if n == nil {
+		return
+	}
+	n.advertised = m.List
+
+	// A route is affected if it leads through the neighbour, or if the neighbour now has a shorter one.
+	isAffected := func(d destination) bool { return d.hop == n || c.table.hopsVia(n, &d) < d.hops }
+	if slices.ContainsFunc(c.table.orderers, isAffected) {
+		c.reroute(now)
 	}
 }
 
 // reroute chooses the next hops after any change.
 func (c *Core) reroute(now time.Time) {
-	hadRoute := c.table.reachesLeader()
-	c.table.choose()
-	if t := &c.table; t.advertiseAt.IsZero() && !slices.Equal(t.routes(c.fullMesh()), t.advertised) {
-		t.advertiseAt = now.Add(max(advertiseDelay, advertiseInterval-now.Sub(t.advertisedAt)))
+	t := &c.table
+	hadRoute := t.reachesLeader()
+	t.choose()
+
+	// Changed routes are advertised after a pause, together with all changes until then.
+	isScheduled := !t.advertiseAt.IsZero()
+	if !isScheduled && !slices.Equal(t.routes(c.fullMesh()), t.advertised) {
+		pause := max(advertiseDelay, advertiseInterval-now.Sub(t.advertisedAt))
+		t.advertiseAt = now.Add(pause)
 	}
-	if hadRoute && !c.table.reachesLeader() {
+
+	hasLostLeader := hadRoute && !t.reachesLeader()
+	if hasLostLeader {
 		c.fallBackIf(func(*flight) bool { return true })
 	}
+
 	c.resend(now)
 	c.updateRelaying(now)
 }
@@ -244,40 +279,61 @@ func (c *Core) fullMesh() bool {
 	return wire.FullMesh(c.members, len(c.table.neighbours), c.cfg.FullMeshMax)
 }
 
-// Committed handles a block that is durable at this peer.
+// Committed handles a block that is durable at this peer. The block is the only acknowledgement of its transactions.
 func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, list []*block.Tx) {
-	if c.table.setLeader(producer) {
+	isNewLeader := c.table.setLeader(producer)
+	if isNewLeader {
 		c.blocks.pendingSince = time.Time{} // the former leader's blocks will not come
 		c.reroute(now)
 	}
+
 	c.height = height
 	c.dropHeld(list)
 	c.missesLeader = producer != c.cfg.Self && c.table.byID[producer] == nil
 	c.blocks.committed(now, height, message.Size(&message.Txs{Txs: list}))
-	oldest := map[*waitList]*flight{} // of those that were waiting
+
+	// The block gives one sample for each list: the latency of the transaction that has waited longest.
+	oldest := c.forgetCommitted(list)
+	for _, w := range c.flights.lists() {
+		f := oldest[w]
+		if f == nil {
+			continue
+		}
+		latency := now.Sub(f.at)
+		w.timeout.sample(now, latency)
+
+		// Behind a backlog, another relay would only change the order.
+		isRelaySlow := latency > minTimeout && !c.blocks.hasBacklog(now)
+		if isRelaySlow {
+			c.table.markSlow(now, f.via, f.at)
+			c.reroute(now)
+		}
+	}
+
+	c.updateTimeouts(now)
+	c.continueRetry(now)
+}
+
+// forgetCommitted forgets the transactions of a block. It returns the oldest of their flights in each wait list.
+func (c *Core) forgetCommitted(list []*block.Tx) map[*waitList]*flight {
+	oldest := map[*waitList]*flight{}
 	for _, t := range list {
 		delete(c.watched, t.ID())
 		delete(c.sliced[0], t.ID())
 		delete(c.sliced[1], t.ID())
-		if f := c.flights.byID[t.ID()]; f != nil {
-			if w := f.list; w != nil && (oldest[w] == nil || f.at.Before(oldest[w].at)) {
+
+		f := c.flights.byID[t.ID()]
+		if f == nil {
+			continue
+		}
+		if w := f.list; w != nil { // it was still waiting
+			if oldest[w] == nil || f.at.Before(oldest[w].at) {
 				oldest[w] = f
 			}
-			c.flights.end(f)
 		}
+		c.flights.end(f)
 	}
-	for _, w := range c.flights.lists() {
-		if f := oldest[w]; f != nil {
-			latency := now.Sub(f.at)
-			w.timeout.sample(now, latency)
-			if latency > minTimeout && !c.blocks.hasBacklog(now) { // behind a backlog, another relay would only change the order
-				c.table.markSlow(now, f.via, f.at)
-				c.reroute(now)
-			}
-		}
-	}
-	c.updateTimeouts(now)
-	c.continueRetry(now)
+	return oldest
 }
 
 // Announced handles the header of a block above this peer's ledger.
@@ -290,9 +346,10 @@ func (c *Core) Announced(now time.Time, producer wire.PeerID, height uint64) {
 // IsRouted reports whether a transaction has come, or left, by routing. Most pools then lack it.
 func (c *Core) IsRouted(id block.ID) bool { return c.flights.byID[id] != nil }
 
-// SettleAge returns the minimum age of the transactions that pool reconciliation with a neighbour considers. Younger ones may still be
-// on their way to a block, or to the neighbour by gossip. It grows with the time-out only while routed transactions wait, and never
-// for an orderer: every orderer is to have every transaction, and others can stretch the time-out.
+// SettleAge returns the minimum age of the transactions that pool reconciliation with a neighbour considers. Younger
+// ones may still be on their way to a block, or to the neighbour by gossip. It grows with the time-out only while
+// routed transactions wait, and never for an orderer: every orderer is to have every transaction, and others can
+// stretch the time-out.
 //
 // It also covers the batches that wait for this peer's links, and those of many origins on congested ones.
 func (c *Core) SettleAge(now time.Time, with wire.PeerID) time.Duration {
@@ -310,8 +367,13 @@ func (c *Core) SettleAge(now time.Time, with wire.PeerID) time.Duration {
 
 // Deadline returns when Tick is due next; the zero time means never.
 func (c *Core) Deadline() time.Time {
-	return deadline.Earliest(c.publishAt(), c.relay.Deadline(), c.table.advertiseAt, c.table.forgiveAt, c.resendAt, c.retryAt, c.slices.Deadline(),
-		c.flights.expiry(), c.flights.own.deadline(), c.flights.relayed.deadline())
+	return deadline.Earliest(
+		c.publishAt(), c.relay.Deadline(),
+		c.table.advertiseAt, c.table.forgiveAt,
+		c.resendAt, c.retryAt,
+		c.slices.Deadline(),
+		c.flights.expiry(), c.flights.own.deadline(), c.flights.relayed.deadline(),
+	)
 }
 
 // Tick handles the deadlines that have passed.
@@ -320,14 +382,20 @@ func (c *Core) Tick(now time.Time) {
 		c.table.forgive(now)
 		c.reroute(now)
 	}
+
 	c.slices.Tick(now)
 	c.collectSlices()
+
 	c.handleOverdue(now)
 	c.flights.expire(now, c.height)
-	if c.resend(now); deadline.Due(c.retryAt, now) {
+
+	// Earlier transactions leave before new ones, so that they keep their order.
+	c.resend(now)
+	if deadline.Due(c.retryAt, now) {
 		c.retry(now)
 	}
 	c.publishDue(now)
+
 	if deadline.Due(c.relay.Deadline(), now) {
 		c.flushRelayed(now)
 	}

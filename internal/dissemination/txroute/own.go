@@ -17,10 +17,13 @@ const membersPerDistant = 8
 // Submit queues transactions that this peer has accepted from its clients. They leave at the next Tick that is due.
 func (c *Core) Submit(now time.Time, list []*block.Tx) {
 	c.batcher.Add(list...)
-	c.isIdle = c.isIdle && len(list) == 0
+	if len(list) > 0 {
+		c.isIdle = false
+	}
 }
 
-// SetKnownMembers sets the number of members including unverified ones. It is a claim, so it only makes this peer prefer routing.
+// SetKnownMembers sets the number of members including unverified ones. It is a claim, so it only makes this peer
+// prefer routing.
 func (c *Core) SetKnownMembers(now time.Time, n int) {
 	c.known = n
 	c.updateRelaying(now)
@@ -43,13 +46,18 @@ func (c *Core) publishDue(now time.Time) {
 
 	room := c.queueRoom(now)
 	for i := 0; deadline.Due(c.batcher.Deadline(), now); i++ {
-		if room <= 0 && c.canSlice() && !c.slices.IsModest(now) {
+		// The links pace an origin that slices, unless it sends much less than the other origins.
+		mustHold := room <= 0 && c.canSlice() && !c.slices.IsModest(now)
+		if mustHold {
+			// The time of a hold begins again when all bytes that waited at its start have left.
 			if c.heldSince.IsZero() || c.heldAhead <= 0 {
-				c.heldSince, c.heldAhead = now, c.batcher.Bytes()
+				c.heldSince = now
+				c.heldAhead = c.batcher.Bytes()
 			}
 			c.heldUntil = now.Add(queuePoll)
 			return
 		}
+
 		batch := c.batcher.Peek(now)
 		c.publish(now, batch, i)
 
@@ -63,15 +71,21 @@ func (c *Core) publishDue(now time.Time) {
 // publish sends the batcher's next batch. Earlier is the number of batches that have left at the same moment.
 func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	m := &message.Txs{Txs: batch, Pushed: true}
-	bytes, neighbours := message.Size(m), len(c.table.neighbours)
+	bytes := message.Size(m)
+	neighbours := len(c.table.neighbours)
 
+	// Slices cost this peer one upload, but take a second trip. Direct copies cost an upload for each neighbour.
 	canSlice := c.canSlice()
 	uplinkIsFull := !c.heldSince.IsZero()
 	if canSlice && (uplinkIsFull || c.slicesAreFaster(bytes)) {
 		c.sendSliced(now, m)
 		return
 	}
-	isAffordable := (canSlice || c.reachesMost(c.members)) && c.direct.spend(now, neighbours*bytes)
+
+	isAffordable := false
+	if canSlice || c.reachesMost(c.members) {
+		isAffordable = c.direct.spend(now, neighbours*bytes)
+	}
 	if canSlice && !isAffordable {
 		c.direct.bytes = 0 // under a heavy load, occasional direct copies would only delay the slices behind them
 		c.sendSliced(now, m)
@@ -80,7 +94,8 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 
 	// Changes of the rules and markers are rare, and often the remedy for a faulty orderer.
 	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
-	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !now.Before(c.flights.own.timeout.suspendedUntil)
+	isSuspended := now.Before(c.flights.own.timeout.suspendedUntil)
+	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !isSuspended
 
 	// A peer that is no orderer yet lacks the routed transactions, so that direct ones would overtake them there.
 	followsRouted := slices.ContainsFunc(batch, func(t *block.Tx) bool { return c.flights.lastOf[t.Sender] != nil })
@@ -101,23 +116,28 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	}
 }
 
-// reachesMost reports whether nearly all members are neighbours. After a start, the neighbours are the only known members, so that
-// batches are sent directly while GossipSub has no mesh yet.
+// reachesMost reports whether nearly all members are neighbours. After a start, the neighbours are the only known
+// members, so that batches are sent directly while GossipSub has no mesh yet.
 func (c *Core) reachesMost(members int) bool {
 	neighbours := len(c.table.neighbours)
 	others := max(members-1, neighbours)
-	return neighbours > 0 && others >= membersPerDistant*(others-neighbours)
+	distant := others - neighbours
+	return neighbours > 0 && others >= membersPerDistant*distant
 }
 
-// route sends the batcher's next batch towards all orderers. The batches of a burst take different relays, since the congestion window
-// of one connection would hold them back for several round trips. But a transaction follows its sender's last one, and so cannot overtake it.
+// route sends the batcher's next batch towards all orderers. Earlier is as for publish.
 func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 	all := c.table.all()
 	legs := c.table.split(all, c.fullMesh())
+
+	// If the first leg is for the leader alone, any equally good relay can take it.
 	relays := []*neighbour{c.table.firstHop(all)}
 	if relays[0] != nil && legs[0].to == 1<<c.table.leader {
 		relays = c.table.equalRelays()
 	}
+
+	// The batches of a burst take different relays, since the congestion window of one connection would hold them back
+	// for several round trips. But a transaction follows its sender's last one, and so cannot overtake it.
 	parts := make([][]*block.Tx, len(relays))
 	for _, t := range batch {
 		i := earlier % len(relays)
@@ -133,27 +153,40 @@ func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 		}
 		legs = legs[1:]
 	}
-	c.stats.Routed += uint64(len(batch))
-	for _, l := range legs { // in a full mesh, an orderer that reads slowly throttles only the leader's clients, unless it leads
-		c.sendLeg(l, batch, !c.fullMesh() || (l.to|c.table.self)&(1<<c.table.leader) != 0)
+
+	// The remaining legs carry the whole batch.
+	for _, l := range legs {
+		// In a full mesh, an orderer that reads slowly throttles only the leader's clients, unless it leads.
+		isFromOrToLeader := (l.to|c.table.self)&(1<<c.table.leader) != 0
+		throttles := !c.fullMesh() || isFromOrToLeader
+		c.sendLeg(l, batch, throttles)
 	}
+
+	c.stats.Routed += uint64(len(batch))
 	c.batcher.SentTo(now, len(batch), c.gatherFactor())
 }
 
 // handleOverdue ends the wait for the transactions that no block has brought in time, and avoids their next hops.
 func (c *Core) handleOverdue(now time.Time) {
 	c.updateTimeouts(now)
+
 	var overdue []*flight
 	for _, w := range c.flights.lists() {
 		for deadline.Due(w.deadline(), now) {
 			f := w.oldest()
-			if f.list, overdue = nil, append(overdue, f); c.inPool(f.id) {
+			f.list = nil
+			overdue = append(overdue, f)
+
+			// A transaction that has left the pool is committed or expired, which is no failure of its route.
+			if c.inPool(f.id) {
 				w.timeout.failed(now, f.at)
 				c.table.strike(now, f.via, f.at)
 			}
 		}
 	}
-	if c.fallBack(overdue); len(overdue) > 0 {
+
+	c.fallBack(overdue)
+	if len(overdue) > 0 {
 		c.reroute(now)
 	}
 }
@@ -163,18 +196,21 @@ func (c *Core) inPool(id block.ID) bool { return c.cfg.InPool == nil || c.cfg.In
 // fallBackIf calls fallBack for the waiting flights whose way is known to have failed.
 func (c *Core) fallBackIf(hasFailed func(*flight) bool) {
 	all := slices.Concat(c.flights.own.flights, c.flights.relayed.flights)
-	c.fallBack(slices.DeleteFunc(all, func(f *flight) bool { return f.list == nil || !hasFailed(f) }))
+	failed := slices.DeleteFunc(all, func(f *flight) bool { return f.list == nil || !hasFailed(f) })
+	c.fallBack(failed)
 }
 
 // fallBack ends the wait for some flights, and gossips the transactions of this peer's clients among them.
 func (c *Core) fallBack(list []*flight) {
 	var own []*block.Tx
 	for _, f := range list {
-		f.list, c.flights.retired = nil, append(c.flights.retired, f)
+		f.list = nil
+		c.flights.retired = append(c.flights.retired, f)
 		if t := c.flights.takeOwn(f); t != nil && c.inPool(f.id) {
 			own = append(own, t)
 		}
 	}
+
 	c.stats.FellBack += uint64(len(own))
 	for _, batch := range txs.Split(own, txs.BatchBytes) {
 		c.effects = append(c.effects, Gossip{Txs: batch})

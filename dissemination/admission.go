@@ -55,53 +55,74 @@ func (a *admission) admit(now time.Time) {
 	if outlet := a.outlet.Load(); outlet != nil {
 		a.throttle.SetOutlet(*outlet)
 	}
-	for len(a.queue) > 0 && a.throttle.Fits(now, a.queue[0].bytes, a.inFlight()) {
-		a.admittedBytes += a.queue[0].bytes
-		close(a.queue[0].admitted)
+
+	for len(a.queue) > 0 {
+		next := a.queue[0]
+		if !a.throttle.Fits(now, next.bytes, a.inFlight()) {
+			break
+		}
+		a.admittedBytes += next.bytes
+		close(next.admitted)
 		a.queue = slices.Delete(a.queue, 0, 1)
 	}
+
 	a.patience.SetWaiting(now, a.throttle, len(a.queue))
 }
 
 // enqueue adds a submission to the queue, unless the submission would have to wait too long. The caller holds mu.
 func (a *admission) enqueue(now time.Time, s *submission) error {
 	a.admit(now)
-	ahead := a.inFlight()
+
+	bytesAhead := a.inFlight()
 	for _, earlier := range a.queue {
-		ahead += earlier.bytes
+		bytesAhead += earlier.bytes
 	}
-	if len(a.queue) > 0 || !a.throttle.Fits(now, s.bytes, ahead) {
+
+	mustWait := len(a.queue) > 0 || !a.throttle.Fits(now, s.bytes, bytesAhead)
+	if mustWait {
 		a.throttledAt = now
 	}
-	if a.patience.Refuses(now, a.throttle, s.bytes, ahead) {
-		return a.busyError(a.throttle.Wait(s.bytes, ahead))
+	if a.patience.Refuses(now, a.throttle, s.bytes, bytesAhead) {
+		return a.busyError(a.throttle.Wait(s.bytes, bytesAhead))
 	}
+
 	a.queue = append(a.queue, s)
 	return nil
 }
 
+// busyError returns an ErrBusy that tells the client when to retry. The caller holds mu.
 func (a *admission) busyError(wait time.Duration) error {
-	return fmt.Errorf("%w: the network accepts about %.0f bytes a second from this node at present, and too many bytes are waiting for a block: try again in %v, or at another peer",
+	return fmt.Errorf("%w: the network accepts about %.0f bytes a second from this node at present, "+
+		"and too many bytes are waiting for a block: try again in %v, or at another peer",
 		ErrBusy, a.throttle.Rate(), wait.Round(time.Millisecond))
 }
 
-// release records that admitted bytes have entered the pool, or have been refused. A negative number admits bytes at once, whatever the
-// window and the queue have.
+// release records that admitted bytes have entered the pool, or have been refused.
 func (a *admission) release(bytes int) { a.with(func(time.Time) { a.admittedBytes -= bytes }) }
+
+// admitAtOnce admits bytes regardless of the window and the queue. The caller must call release.
+func (a *admission) admitAtOnce(bytes int) { a.with(func(time.Time) { a.admittedBytes += bytes }) }
 
 // overflowed records that a queue had no room for accepted transactions.
 func (a *admission) overflowed() { a.with(a.throttle.Overflowed) }
 
-// onCommitted passes a block to the throttle, with what the pool has measured. CreatedAt is the block's time, converted to this machine's clock.
+// onCommitted passes a block to the throttle, with what the pool has measured. CreatedAt is the block's time, converted
+// to this machine's clock.
 func (a *admission) onCommitted(now, createdAt time.Time, b *block.Block) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	stats := a.cfg.Pool.Stats()
 	a.throttle.OnBlock(now, txpace.Block{
-		Time: b.Time(), CreatedAt: createdAt, Bytes: int(b.BodySize), OwnTotal: a.cfg.Pool.LocalBytes().Committed,
-		Pooled: stats.LocalCommitted - a.lastStats.LocalCommitted, Waited: stats.LocalWaited - a.lastStats.LocalWaited,
+		Time:      b.Time(),
+		CreatedAt: createdAt,
+		Bytes:     int(b.BodySize),
+		OwnTotal:  a.cfg.Pool.LocalBytes().Committed,
+		Pooled:    stats.LocalCommitted - a.lastStats.LocalCommitted,
+		Waited:    stats.LocalWaited - a.lastStats.LocalWaited,
 	})
 	a.lastStats = stats
+
 	a.admit(now)
 }
 
@@ -117,39 +138,56 @@ func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) error {
 	return d.admission.await(ctx, bytes)
 }
 
+// await implements AwaitAdmission.
 func (a *admission) await(ctx context.Context, bytes int) (err error) {
-	start, isPollDue := time.Now(), false
+	start := time.Now()
 	s := &submission{bytes: bytes, admitted: make(chan struct{})}
+
+	var isPollDue bool
 	a.with(func(now time.Time) {
 		isPollDue = a.throttle.OnSubmission(now)
 		err = a.enqueue(now, s)
 	})
 	if isPollDue {
-		a.post((*loop).pollLag)
+		a.post((*loop).pollLag) // without mu, which the loop takes too
 	}
+
 	for err == nil {
+		var interruption error
 		select {
 		case <-s.admitted:
 			return nil
-		case <-time.After(txpace.CheckInterval):
+		case <-time.After(txpace.CheckInterval): // the window also grows while no block comes
 		case <-ctx.Done():
-			err = context.Cause(ctx)
+			interruption = context.Cause(ctx)
 		case <-a.done:
-			err = ErrStopped
+			interruption = ErrStopped
 		}
-		a.with(func(now time.Time) {
-			a.admit(now)
-			if err == nil && now.Sub(start) >= a.patience.MaxWait(now) {
-				err = a.busyError(max(a.throttle.Wait(bytes, a.inFlight()), txpace.OverloadWait))
-			}
-			if i := slices.Index(a.queue, s); i < 0 { // it has been admitted meanwhile
-				err = nil
-			} else if err != nil {
-				a.queue = slices.Delete(a.queue, i, i+1)
-			}
-		})
+		a.with(func(now time.Time) { err = a.checkWaiting(now, s, start, interruption) })
 	}
 	return err
+}
+
+// checkWaiting removes a submission from the queue if it has waited too long or is interrupted, and returns the reason.
+// It returns nil if the submission is admitted, or goes on waiting. The caller holds mu.
+func (a *admission) checkWaiting(now time.Time, s *submission, since time.Time, interruption error) error {
+	a.admit(now)
+
+	reason := interruption
+	if reason == nil && now.Sub(since) >= a.patience.MaxWait(now) {
+		retryAfter := max(a.throttle.Wait(s.bytes, a.inFlight()), txpace.OverloadWait)
+		reason = a.busyError(retryAfter)
+	}
+
+	i := slices.Index(a.queue, s)
+	if i < 0 {
+		// It has been admitted meanwhile. After an error, nobody would release its bytes.
+		return nil
+	}
+	if reason != nil {
+		a.queue = slices.Delete(a.queue, i, i+1)
+	}
+	return reason
 }
 
 // IntakeRate estimates how many bytes of transactions per second can be admitted at present.
@@ -171,12 +209,14 @@ func (d *Driver) ThrottledAt() time.Time {
 // drainPoll is how often Drain looks at the pool.
 const drainPoll = 10 * time.Millisecond
 
-// Drain prepares this peer's stop. From now on submissions fail with ErrStopped, so that clients turn to other peers. Drain
-// returns when all transactions that this peer has acknowledged are in blocks, when it has no neighbour, or when ctx is done.
+// Drain prepares this peer's stop. From now on submissions fail with ErrStopped, so that clients turn to other peers.
+// Drain returns when all transactions that this peer has acknowledged are in blocks, when it has no neighbour, or when
+// ctx is done.
 //
 // Without it the transactions of the last batch would be only in the journal, of a peer that may never start again.
 func (d *Driver) Drain(ctx context.Context) {
 	d.admission.draining.Store(true)
+
 	ticker := time.NewTicker(drainPoll)
 	defer ticker.Stop()
 	for d.peers.hasNeighbours.Load() && !d.admission.isEmpty() {

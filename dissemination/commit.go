@@ -31,6 +31,7 @@ func (d *Driver) Propose(ctx context.Context, b *block.Block) error {
 	if err != nil {
 		return err
 	}
+
 	select {
 	case err = <-done:
 	case <-ctx.Done():
@@ -38,35 +39,46 @@ func (d *Driver) Propose(ctx context.Context, b *block.Block) error {
 	case <-d.done:
 		return fmt.Errorf("proposing the block at height %d: %w", b.Height, ErrStopped)
 	}
-	if errors.Is(err, errHeightTaken) { // after a crash of this peer, its neighbours may have sent the block back already
+
+	// After a crash of this peer, its neighbours may have sent the block back already.
+	if errors.Is(err, errHeightTaken) {
 		return d.awaitBlock(ctx, b)
 	}
 	return err
 }
 
-// startProposal checks a block of this peer, and passes it to the loop. The channel receives nil when the block is durable, or an error.
+// startProposal checks a block of this peer, and passes it to the loop. The channel receives nil when the block is
+// durable, or an error.
 func (d *Driver) startProposal(b *block.Block) (<-chan error, error) {
-	if lacksHistory(d.cfg.Ledger.State(), &b.Header) { // before any peer sees the block, which would halt all of them
-		return nil, fmt.Errorf("proposing the block at height %d: its header lacks the history that this network requires, since block.Draft does not know the chain: draft it with Node.Draft, or with chain.State.Draft", b.Height)
+	// Such a block is refused before any peer sees it, since it would halt all of them.
+	if lacksHistory(d.cfg.Ledger.State(), &b.Header) {
+		return nil, fmt.Errorf("proposing the block at height %d: "+
+			"its header lacks the history that this network requires, since block.Draft does not know the chain: "+
+			"draft it with Node.Draft, or with chain.State.Draft", b.Height)
 	}
+
+	// The block takes its code along, so that the check need not encode it again.
 	var coded *codedBlock
 	if b.Coding != 0 {
 		coded = encodedBlock(b)
-		b = block.NewFrom(b.SignedHeader, b.Txs, coded.parts[message.PartBody].code) // so that check need not encode the block again
+		b = block.NewFrom(b.SignedHeader, b.Txs, coded.parts[message.PartBody].code)
 	}
+
 	checked, err := d.view.check(b, chain.Verified{Tx: d.inPool})
 	if err != nil {
 		return nil, fmt.Errorf("proposing the block at height %d: %w", b.Height, err)
 	}
 	checked = checked.Compact() // frees the code, which is larger than the body
+
 	done := make(chan error, 1)
 	d.post(func(l *loop, now time.Time) { l.propose(now, checked, coded, done) })
 	return done, nil
 }
 
-// lacksHistory reports whether a header should commit to the chain's history, and does not. No history has the root zero.
+// lacksHistory reports whether a header should commit to the chain's history, and does not. No history has the root
+// zero.
 func lacksHistory(s *chain.State, h *block.Header) bool {
-	isRequired := h.HasHistory() || s.Amendable() && h.Height > s.Tip.Height
+	isRequired := h.HasHistory() || (s.Amendable() && h.Height > s.Tip.Height)
 	return isRequired && h.History == block.ID{}
 }
 
@@ -90,29 +102,29 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 		done <- l.finality.Halted()
 		return
 	}
-	txs := make([]fresh.ProposedTx, len(b.Txs))
-	for i, t := range b.Txs {
-		txs[i].Size = t.Size()
-		if at, _, ok := l.cfg.Pool.Arrived(t.ID()); ok {
-			txs[i].Arrived, txs[i].Pushed, txs[i].Routed = at, l.cfg.Pool.WasBroadcast(t.ID()), l.cfg.Pool.WasRouted(t.ID())
-		}
-	}
-	l.publisher.with(func(c *txroute.Core, now time.Time) {
-		c.Proposing(now, b.Txs)
-		for i, t := range b.Txs {
-			txs[i].Routed = txs[i].Routed || c.IsRouted(t.ID())
-			txs[i].Sliced = c.IsSliced(t.ID())
-		}
-	})
+
+	txs := l.describeProposedTxs(b)
 	described := message.Describe(&b.Header)
-	admission, add := l.finality.AdmitOwn(id, &b.Header), l.core.Propose
-	if l.drain(now); admission == message.Private {
-		add = l.core.Offer
-	}
-	if admission == message.Declined || !l.makeRoom(now, &described, true) || !add(now, described, txs) {
+	admission := l.finality.AdmitOwn(id, &b.Header)
+	l.drain(now) // the header may have proven a seal
+	if admission == message.Declined || !l.makeRoom(now, &described, true) {
 		done <- errHeightTaken
 		return
 	}
+
+	// Other peers would decline a private block until it is sealed, so only the orderers are offered it.
+	var isAdded bool
+	if admission == message.Private {
+		isAdded = l.core.Offer(now, described, txs)
+	} else {
+		isAdded = l.core.Propose(now, described, txs)
+	}
+	if !isAdded {
+		done <- errHeightTaken
+		return
+	}
+
+	// The core knows only IDs and sizes. The table keeps the bytes for the messages that the core has just queued.
 	pending := l.blocks.announce(&b.SignedHeader, id, b.List(), coded)
 	if coded != nil {
 		pending.merkleCap = coded.merkleCap()
@@ -122,31 +134,60 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 	pending.proposed = done
 	l.blocks.addChecked(checked)
 	pending.isOthers.Store(false)
+
 	l.finality.Hold(id, &b.Header, admission)
 }
 
-// The maximum size and number of blocks that are committed at once. While a peer catches up, the disk then syncs once for all of them.
+// describeProposedTxs tells the publisher of this peer's block, and returns when and how each of its transactions has
+// travelled. From that the core estimates what other pools lack.
+func (l *loop) describeProposedTxs(b *block.Block) []fresh.ProposedTx {
+	txs := make([]fresh.ProposedTx, len(b.Txs))
+	for i, t := range b.Txs {
+		txs[i].Size = t.Size()
+		if at, _, ok := l.cfg.Pool.Arrived(t.ID()); ok {
+			txs[i].Arrived = at
+			txs[i].Pushed = l.cfg.Pool.WasBroadcast(t.ID())
+			txs[i].Routed = l.cfg.Pool.WasRouted(t.ID())
+		}
+	}
+
+	l.publisher.with(func(c *txroute.Core, now time.Time) {
+		c.Proposing(now, b.Txs)
+		for i, t := range b.Txs {
+			txs[i].Routed = txs[i].Routed || c.IsRouted(t.ID())
+			txs[i].Sliced = c.IsSliced(t.ID())
+		}
+	})
+	return txs
+}
+
+// The maximum size and number of blocks that are committed at once. While a peer catches up, the disk then syncs once
+// for all of them.
 const (
 	maxCommitBytes  = 1 << 20
 	maxCommitBlocks = 64
 )
 
-// nextCommit returns the next blocks to commit. They are all by the same rules. If a halt forbids the first one, or if no block waits, it returns none.
+// nextCommit returns the next blocks to commit. They are all by the same rules. If a halt forbids the first one, or if
+// no block waits, it returns none.
 func (l *loop) nextCommit() []*chain.Checked {
 	bytes := 0
 	for i, c := range l.commitQueue {
 		if !l.finality.MayAppend(c.Block.Height) {
 			return l.commitQueue[:i]
 		}
+
 		bytes += int(c.Block.BodySize)
-		if c.Block.Closing || i+1 == maxCommitBlocks || bytes >= maxCommitBytes {
+		isFull := i+1 == maxCommitBlocks || bytes >= maxCommitBytes
+		if isFull || c.Block.Closing { // other rules apply after a closing block
 			return l.commitQueue[:i+1]
 		}
 	}
 	return l.commitQueue
 }
 
-// committer is the only part that appends blocks to the ledger. It has a goroutine of its own, so that the loop never waits for the disk.
+// committer is the only part that appends blocks to the ledger. It has a goroutine of its own, so that the loop never
+// waits for the disk.
 type committer struct {
 	*env
 	view      *chainView
@@ -160,8 +201,8 @@ type committer struct {
 	calls     chan func()           // see betweenCommits
 }
 
-// run commits blocks until ctx ends or the ledger fails. After a block that is invalid in this chain, the loop sends no more blocks until the
-// administrators end the halt.
+// run commits blocks until ctx ends or the ledger fails. After a block that is invalid in this chain, the loop sends no
+// more blocks until the administrators end the halt.
 func (cm *committer) run(ctx context.Context) (err error) {
 	for err == nil {
 		select {
@@ -178,51 +219,74 @@ func (cm *committer) run(ctx context.Context) (err error) {
 	return err
 }
 
-// commitBatch commits consecutive blocks.
+// commitBatch commits consecutive blocks. It returns an error only if the ledger has failed.
 func (cm *committer) commitBatch(blocks []*chain.Checked) error {
-	l := cm.cfg.Ledger
 	blocks, err := cm.withSeals(blocks)
 	if err != nil {
 		cm.discardStale(err)
 		return nil
 	}
+
 	if len(blocks) > 1 {
-		rules := l.State().Rules()
-		if err := l.CommitAll(blocks); errors.Is(err, ledger.ErrFailed) || errors.Is(err, ledger.ErrClosed) {
-			return fmt.Errorf("appending the blocks from height %d on: %w", blocks[0].Block.Height, err)
+		blocks, err = cm.commitTogether(blocks)
+		if err != nil {
+			return err
 		}
-		acceptedAt, committed := time.Now(), max(int(l.Tip().Height+1)-int(blocks[0].Block.Height), 0)
-		for _, c := range blocks[:committed] {
-			cm.post(func(l *loop, now time.Time) { l.handleAccepted(now, c.Block, acceptedAt) })
-			cm.finishCommit(rules, c.Block)
-		}
-		blocks = blocks[committed:]
 	}
-	for i, c := range blocks { // the only block, or the invalid one and those above it
+
+	// What remains is a single block, or an invalid one and those above it.
+	for i, c := range blocks {
 		isValid, err := cm.commit(c)
-		if errors.Is(err, chain.ErrHeader) {
+		if errors.Is(err, chain.ErrHeader) { // its producer is no orderer any more
 			cm.discardStale(err)
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if rest := blocks[i+1:]; !isValid && len(rest) > 0 {
-			cm.inLoop(func(l *loop, _ time.Time) { l.commitQueue = slices.Concat(rest, l.commitQueue) })
+
+		// The blocks above an invalid one return to the loop's queue, where a halt holds them back.
+		above := blocks[i+1:]
+		if !isValid && len(above) > 0 {
+			cm.inLoop(func(l *loop, _ time.Time) { l.commitQueue = slices.Concat(above, l.commitQueue) })
 			return nil
 		}
 	}
 	return nil
 }
 
-// withSeals returns the blocks with the seals that they need. An error means that the rules have changed since a block was queued.
+// commitTogether commits blocks with shared syncs. If the ledger refuses one, it returns that block and those above it.
+func (cm *committer) commitTogether(blocks []*chain.Checked) (rest []*chain.Checked, err error) {
+	first := blocks[0].Block.Height
+	rules := cm.cfg.Ledger.State().Rules()
+
+	// Other errors concern one block. The caller meets them again when it commits that block alone.
+	err = cm.cfg.Ledger.CommitAll(blocks)
+	if errors.Is(err, ledger.ErrFailed) || errors.Is(err, ledger.ErrClosed) {
+		return nil, fmt.Errorf("appending the blocks from height %d on: %w", first, err)
+	}
+
+	acceptedAt := time.Now()
+	committed := max(int(cm.cfg.Ledger.Tip().Height+1)-int(first), 0)
+	for _, c := range blocks[:committed] {
+		cm.post(func(l *loop, now time.Time) { l.handleAccepted(now, c.Block, acceptedAt) })
+		cm.finishCommit(rules, c.Block)
+	}
+	return blocks[committed:], nil
+}
+
+// withSeals returns the blocks with the seals that they need. An error means that the rules have changed since a block
+// was queued.
 func (cm *committer) withSeals(blocks []*chain.Checked) (sealed []*chain.Checked, err error) {
 	for _, c := range blocks {
 		r, _ := cm.cfg.Ledger.State().RulesAt(c.Block.Height)
-		switch s := cm.blocks.seal(c.Block.ID()); {
+		seal := cm.blocks.seal(c.Block.ID())
+		switch {
 		case c.Seal != nil:
-		case s != nil:
-			if c, err = c.WithSeal(s); err != nil {
+			// The block has come with its seal.
+		case seal != nil:
+			c, err = c.WithSeal(seal)
+			if err != nil {
 				return nil, err
 			}
 		case r.NeedsSeal():
@@ -240,28 +304,33 @@ func (cm *committer) discardStale(reason error) {
 	cm.inLoop(func(l *loop, now time.Time) { l.rejectAbove(now, tip) })
 }
 
-// commit checks a block against the chain below it, reports the block as accepted, and writes it to the ledger. The block counts as accepted as
-// soon as the ledger has checked it, before the synced write.
+// commit checks a block against the chain below it, reports the block as accepted, and writes it to the ledger. The
+// block counts as accepted as soon as the ledger has checked it, before the synced write.
 func (cm *committer) commit(c *chain.Checked) (isValid bool, err error) {
-	l, b := cm.cfg.Ledger, c.Block
+	b := c.Block
 	if p2p.PeerIDFromKey(b.Producer) == cm.cfg.Self {
-		runtime.Gosched() // the goroutines that send the block go first: a thread keeps its queue of goroutines for a while when it syncs
+		// The goroutines that send the block go first: a thread keeps its queue of goroutines for a while when it syncs.
+		runtime.Gosched()
 	}
-	prepared, err := l.Prepare(c)
-	if err != nil {
-		if !errors.Is(err, ledger.ErrInvalid) && !errors.Is(err, ledger.ErrFork) {
-			return false, fmt.Errorf("checking the block at height %d: %w", b.Height, err)
-		}
+
+	prepared, err := cm.cfg.Ledger.Prepare(c)
+	isFork := errors.Is(err, ledger.ErrFork)
+	if isFork || errors.Is(err, ledger.ErrInvalid) {
 		cm.inLoop(func(l *loop, now time.Time) { l.handleRejected(now, b, err) })
-		if errors.Is(err, ledger.ErrFork) {
-			cm.view.showTip()
+		if isFork {
+			cm.view.showTip() // a neighbour on the other branch then has two headers at one height, which is evidence
 		}
 		return false, nil
 	}
+	if err != nil {
+		return false, fmt.Errorf("checking the block at height %d: %w", b.Height, err)
+	}
+
 	acceptedAt := time.Now()
 	cm.post(func(l *loop, now time.Time) { l.handleAccepted(now, b, acceptedAt) })
-	rules := l.State().Rules()
-	if err := l.Commit(prepared); err != nil {
+
+	rules := cm.cfg.Ledger.State().Rules()
+	if err := cm.cfg.Ledger.Commit(prepared); err != nil {
 		return false, fmt.Errorf("appending the block at height %d: %w", b.Height, err)
 	}
 	cm.finishCommit(rules, b)
@@ -275,36 +344,45 @@ func (cm *committer) finishCommit(before *chain.Rules, b *block.Block) {
 	if r := cm.cfg.Ledger.State().Rules(); b.Closing && r != before {
 		cm.rulesChanged(before, r, b.Tip())
 	}
+
 	cm.cfg.Pool.Committed(time.Now(), b.Height, b.Txs)
-	cm.publisher.with(func(c *txroute.Core, now time.Time) { c.Committed(now, p2p.PeerIDFromKey(b.Producer), b.Height, b.Txs) })
+	cm.publisher.with(func(c *txroute.Core, now time.Time) {
+		c.Committed(now, p2p.PeerIDFromKey(b.Producer), b.Height, b.Txs)
+	})
 	cm.admission.onCommitted(time.Now(), cm.createdAt(b), b)
 	cm.post(func(l *loop, now time.Time) { l.handleDurable(now, b) })
 }
 
-// rulesChanged passes the rules after a closing block to the cores and to the node. It returns when the loop has rejected all
-// blocks above the closing block, so that the committer receives none of them.
+// rulesChanged passes the rules after a closing block to the cores and to the node. It returns when the loop has
+// rejected all blocks above the closing block, so that the committer receives none of them.
 func (cm *committer) rulesChanged(before, r *chain.Rules, closing block.Tip) {
 	cm.log.Info("the network's rules have changed", "number", r.Number, "from_height", closing.Height+1)
 	header := cm.view.sealedHeader(closing.Height)
-	isRenewal := r.Number == before.Number // a new life of an orderer: what was checked above the closing block remains valid
+
+	// A renewal only begins a new life of an orderer. What was checked above its closing block remains valid.
+	isRenewal := r.Number == before.Number
+
 	cm.inLoop(func(l *loop, now time.Time) {
 		if header != nil {
 			l.finality.Closed(header)
 			l.publishFinality()
 			l.drainFinality(now)
 		}
+
 		l.setRules(r)
 		if !isRenewal {
 			l.rejectAbove(now, closing)
 		}
 		l.updateAdmitted(now)
 	})
+
 	if cm.cfg.OnRules != nil {
 		cm.cfg.OnRules(r)
 	}
 }
 
-// rejectAbove forgets all blocks above the tip. Catch-up requests them again. No block may be on the way to the committer.
+// rejectAbove forgets all blocks above the tip. Catch-up requests them again. No block may be on the way to the
+// committer.
 func (l *loop) rejectAbove(now time.Time, tip block.Tip) {
 	l.commitQueue = nil
 	l.blocks.rejectAbove(tip.Height)
@@ -324,16 +402,26 @@ func (l *loop) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Tim
 	if pending := l.blocks.get(id); pending != nil {
 		pending.txs = b.Txs // pending.txs may be incomplete if catch-up fetched the block
 	}
-	for _, p := range l.neighbours { // paths are measured again, since the first round-trip time includes the handshake's computations
+
+	// Paths are measured again, since the first round-trip time includes the handshake's computations.
+	for _, p := range l.neighbours {
 		l.core.SetPath(p, l.cfg.Host.Path(p))
 	}
+
 	createdAt := l.createdAt(b)
-	a := arrival.Accepted{
-		Height: b.Height, ID: id, Txs: len(b.Txs), Bytes: int(b.BodySize), Latency: acceptedAt.Sub(createdAt), At: acceptedAt,
-		Facts: l.core.Accepted(now, b.Header.Tip()),
-	}
+	facts := l.core.Accepted(now, b.Header.Tip())
 	l.finality.Accepted(b.Tip(), b.Producer)
 	l.updatePacing(now)
+
+	a := arrival.Accepted{
+		Height:  b.Height,
+		ID:      id,
+		Txs:     len(b.Txs),
+		Bytes:   int(b.BodySize),
+		Latency: acceptedAt.Sub(createdAt),
+		At:      acceptedAt,
+		Facts:   facts,
+	}
 	l.core.ReportArrival(now, a)
 	l.metrics.accepted(a)
 	if l.cfg.OnAccepted != nil {
@@ -345,8 +433,9 @@ func (l *loop) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Tim
 func (l *loop) handleDurable(now time.Time, b *block.Block) {
 	id := b.ID()
 	if proposed := l.blocks.store(id); proposed != nil {
-		proposed <- nil
+		proposed <- nil // it is this peer's own block, for which Propose may be waiting
 	}
+
 	l.core.Durable(id)
 	l.finality.Durable()
 	l.blocks.rejectOthers(b)
@@ -358,6 +447,7 @@ func (l *loop) handleRejected(now time.Time, b *block.Block, reason error) {
 		pending.proposed <- fmt.Errorf("the chain refuses the block: %w", reason)
 		pending.proposed = nil
 	}
+
 	l.core.Refused(now, b.ID())
 	l.finality.Refused(&b.Header, errors.Is(reason, ledger.ErrFork), reason)
 }

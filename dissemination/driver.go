@@ -81,13 +81,15 @@ type Config struct {
 	// KeepEvidence stores the evidence that the orderer broke the rules. After an error it is called again, until it
 	// succeeds. Optional.
 	KeepEvidence func(proof []byte) error
-	// Evidence is the evidence that an earlier run has stored. Unless the administrators have ended the halt, it halts the
-	// driver from the start, and the driver broadcasts it. Optional.
+	// Evidence is the evidence that an earlier run has stored. Unless the administrators have ended the halt, it halts
+	// the driver from the start, and the driver broadcasts it. Optional.
 	Evidence *chain.Evidence
 	// OnOrdering handles messages from other peers' orderers. It is called from the goroutine that reads the peer's
-	// lane, and may block. If OnOrdering returns an error, the peer is charged. Nil means that such messages are ignored.
+	// lane, and may block. If OnOrdering returns an error, the peer is charged. Nil means that such messages are
+	// ignored.
 	OnOrdering func(from wire.PeerID, msg []byte) error
-	// MaxSnapshot is the maximum height of a snapshot at which an empty ledger may begin. Zero means that this peer needs all blocks.
+	// MaxSnapshot is the maximum height of a snapshot at which an empty ledger may begin. Zero means that this peer
+	// needs all blocks.
 	MaxSnapshot uint64
 	// Trust is the only block that this peer appends at its height. The zero value means that there is no such block.
 	Trust      block.Tip
@@ -113,8 +115,8 @@ type Driver struct {
 	laneLimits [wire.NumLanes]*rateLimit
 }
 
-// parts has the parts of a driver, to which the Driver and its loop pass work. Each is safe for concurrent use, and holds only those
-// others that it needs.
+// parts has the parts of a driver, to which the Driver and its loop pass work. Each is safe for concurrent use, and
+// holds only those others that it needs.
 type parts struct {
 	*env
 	view       *chainView  // the chain and its rules
@@ -138,32 +140,79 @@ type parts struct {
 func New(cfg Config) *Driver {
 	cfg = cfg.withDeprecated()
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	now := time.Now()
 	cfg.Txs.Self = cfg.Self
 	cfg.Protocol.Self = cfg.Self
-	e := &env{cfg: cfg, log: cfg.Logger, events: make(chan event, maxQueuedEvents), done: make(chan struct{}), needsCoding: make(chan struct{})}
+
+	e := &env{
+		cfg:         cfg,
+		log:         cfg.Logger,
+		events:      make(chan event, maxQueuedEvents),
+		done:        make(chan struct{}),
+		needsCoding: make(chan struct{}),
+	}
 	if h, ok := cfg.Host.(*p2p.Host); ok {
 		e.sendUrgent = h.SendUrgent
 	}
-	p := &parts{env: e, view: &chainView{env: e}, peers: &peerTable{env: e}, blocks: newBlockTable(), pacing: &pacing{env: e}}
-	p.view.progress.Store(&catchup.Progress{})
-	p.admission = &admission{env: e, throttle: txpace.NewThrottle(now), lastStats: cfg.Pool.Stats()}
-	p.publisher = newPublisher(e, p.admission)
-	p.inflow = newInflow(e, p.view, p.publisher)
-	p.server = &server{env: e, view: p.view, peers: p.peers, blocks: p.blocks, diskReadLimit: newRateLimit(noBurst, e.done), rangeLimit: newRateLimit(noBurst, e.done)}
-	p.poolSync = &poolSync{env: e, view: p.view, peers: p.peers, publisher: p.publisher, inflow: p.inflow, server: p.server, limit: newRateLimit(noBurst, e.done)}
-	p.backfiller = newBackfiller(e, p.view)
-	p.committer = &committer{
-		env: e, view: p.view, blocks: p.blocks, admission: p.admission, publisher: p.publisher, joined: p.backfiller.joined,
-		batches: make(chan []*chain.Checked), snapshots: make(chan *snapshotPages, 1), calls: make(chan func()),
-	}
-	d := &Driver{parts: p}
+
+	now := time.Now()
+	d := &Driver{parts: newParts(e, now)}
 	e.metrics = newMetrics(cfg.Registerer, collector{d})
 	for lane := range d.laneLimits {
 		d.laneLimits[lane] = newRateLimit(laneBurst, e.done)
 	}
-	d.loop = newLoop(p, now)
+	d.loop = newLoop(d.parts, now)
 	return d
+}
+
+// newParts creates the parts, each after those that it needs.
+func newParts(e *env, now time.Time) *parts {
+	p := &parts{
+		env:    e,
+		view:   &chainView{env: e},
+		peers:  &peerTable{env: e},
+		blocks: newBlockTable(),
+		pacing: &pacing{env: e},
+	}
+	p.view.progress.Store(&catchup.Progress{})
+
+	// New transactions.
+	p.admission = &admission{env: e, throttle: txpace.NewThrottle(now), lastStats: e.cfg.Pool.Stats()}
+	p.publisher = newPublisher(e, p.admission)
+	p.inflow = newInflow(e, p.view, p.publisher)
+
+	// The neighbours' requests.
+	p.server = &server{
+		env:           e,
+		view:          p.view,
+		peers:         p.peers,
+		blocks:        p.blocks,
+		diskReadLimit: newRateLimit(noBurst, e.done),
+		rangeLimit:    newRateLimit(noBurst, e.done),
+	}
+	p.poolSync = &poolSync{
+		env:       e,
+		view:      p.view,
+		peers:     p.peers,
+		publisher: p.publisher,
+		inflow:    p.inflow,
+		server:    p.server,
+		limit:     newRateLimit(noBurst, e.done),
+	}
+
+	// The writers of the ledger.
+	p.backfiller = newBackfiller(e, p.view)
+	p.committer = &committer{
+		env:       e,
+		view:      p.view,
+		blocks:    p.blocks,
+		admission: p.admission,
+		publisher: p.publisher,
+		joined:    p.backfiller.joined,
+		batches:   make(chan []*chain.Checked),
+		snapshots: make(chan *snapshotPages, 1),
+		calls:     make(chan func()),
+	}
+	return p
 }
 
 // Run disseminates blocks and transactions until ctx ends or the ledger fails.
@@ -172,9 +221,11 @@ func (d *Driver) Run(ctx context.Context) error {
 		d.inflow.censor.Store(&censor)
 	}
 	defer d.server.stop()
+
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
-		defer d.post(func(l *loop, _ time.Time) { l.isOver = true }) // behind the reports of the last blocks
+		// An event ends the loop, and not ctx, so that the loop first handles the reports of the last blocks.
+		defer d.post(func(l *loop, _ time.Time) { l.isOver = true })
 		return d.committer.run(ctx)
 	})
 	g.Go(func() error { return d.publisher.run(ctx) })
@@ -182,11 +233,13 @@ func (d *Driver) Run(ctx context.Context) error {
 	g.Go(func() error { return d.inflow.joinSlices(ctx) })
 	g.Go(func() error { return d.backfiller.run(ctx) })
 	g.Go(func() error { return d.buildCodingTables(ctx) })
+
 	d.loop.run()
 	return g.Wait()
 }
 
-// Live is a liveness check: it returns nil as soon as the loop has handled an event. If the loop is not running yet, Live waits.
+// Live is a liveness check: it returns nil as soon as the loop has handled an event. If the loop is not running yet,
+// Live waits.
 func (d *Driver) Live(ctx context.Context) error { return d.call(ctx, func(*loop, time.Time) {}) }
 
 // SendOrdering sends a message of at most message.MaxOrdering bytes to a neighbour's orderer, and reports whether the
@@ -195,10 +248,12 @@ func (d *Driver) SendOrdering(to wire.PeerID, msg []byte) bool {
 	return d.send(to, &message.Ordering{Data: msg})
 }
 
-// HighestSigned returns the greatest height of the chain that the orderers' signatures in announced headers prove. If a block needs a
-// seal, its header is only a proposal, and proves the height of its parent. The header of an orderer that has been removed proves nothing.
+// HighestSigned returns the greatest height of the chain that the orderers' signatures in announced headers prove. If a
+// block needs a seal, its header is only a proposal, and proves the height of its parent. The header of an orderer that
+// has been removed proves nothing.
 func (d *Driver) HighestSigned() uint64 { return d.view.highestHeader().Proven() }
 
+// highestHeader describes the highest announced header that an orderer has signed.
 func (v *chainView) highestHeader() txpace.Header {
 	height := v.highestSigned.Load()
 	r, _ := v.cfg.Ledger.State().RulesAt(height)
@@ -223,7 +278,8 @@ func (d *Driver) SetMemberNames(members []wire.PeerID) {
 // ErrStopped means that the node stopped before the work was done.
 var ErrStopped = errors.New("the node is stopping")
 
-// SetKnownMembers sets the number of members including unverified ones, which shows whether this peer reaches all of them.
+// SetKnownMembers sets the number of members including unverified ones, which shows whether this peer reaches all of
+// them.
 func (d *Driver) SetKnownMembers(n int) {
 	d.post(func(l *loop, _ time.Time) {
 		l.core.SetKnownMembers(n)
@@ -237,6 +293,7 @@ func (d *Driver) SetMembers(n int, chains map[wire.PeerID]p2p.Chain) {
 		l.memberCount = n
 		l.updateReach()
 		l.core.SetMembers(n)
+
 		for _, p := range slices.Sorted(maps.Keys(chains)) {
 			l.core.PeerBase(now, p, chains[p].Base)
 			l.core.PeerTip(now, p, chains[p].Tip)

@@ -37,7 +37,7 @@ type loop struct {
 	memberCount int    // number of members, including this peer; 0: unknown
 	isOrderer   bool   // the rules name this peer
 	dropsTxs    bool   // see updateRelaying
-	gap         uint64 // the number of blocks by which most neighbours were ahead then
+	gap         uint64 // by how many blocks most neighbours were ahead at the last updateRelaying
 	isOver      bool   // the committer has ended
 	nextDeleted bool   // no member has the next block any more: see SetNextBlockFound
 
@@ -48,8 +48,8 @@ type loop struct {
 
 	orderersPulledAt time.Time // see pullFromOrderers
 
-	// snapshotPages has the verified pages of each neighbour that no request has taken. Those of former neighbours stay until the next
-	// request for a first page.
+	// snapshotPages has the verified pages of each neighbour that no request has taken. Those of former neighbours stay
+	// until the next request for a first page.
 	snapshotPages map[wire.PeerID]*snapshotPages
 
 	bestSnapshot     *snapshotPages // the complete snapshot that the core compares with others; nil: none
@@ -60,17 +60,29 @@ type loop struct {
 // newLoop returns a loop whose cores begin at the ledger's tip.
 func newLoop(p *parts, now time.Time) *loop {
 	cfg := p.cfg
-	l := &loop{parts: p, core: protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip()), knowsRefutations: map[wire.PeerID]bool{}}
-	l.snapshotPages = map[wire.PeerID]*snapshotPages{}
-	cfg.Txs.Preferred, cfg.Txs.Unknown = l.core.Preferred, cfg.Pool.Unknown
-	l.reconciler = txs.NewReconciler(cfg.Txs, cfg.Seed, now)
-	l.rebuilder = &rebuilder{env: p.env, view: p.view, pushed: p.inflow.pushed}
-	l.core.SetSliceWait(p.inflow.sliceWait)
-	l.setRules(cfg.Ledger.State().Rules())
-	if maxHeight := l.view.maxSnapshot(); maxHeight > 0 { // the core requests a snapshot only if the ledger is empty
-		l.core.AllowSnapshot(cfg.Ledger.State().Rules().Limits.MaxLifetime, maxHeight)
+	tip := cfg.Ledger.Tip()
+	rules := cfg.Ledger.State().Rules()
+	l := &loop{
+		parts:            p,
+		core:             protocol.New(cfg.Protocol, cfg.Seed, now, tip),
+		rebuilder:        &rebuilder{env: p.env, view: p.view, pushed: p.inflow.pushed},
+		knowsRefutations: map[wire.PeerID]bool{},
+		snapshotPages:    map[wire.PeerID]*snapshotPages{},
 	}
-	l.finality = finality.New(finality.Config{State: cfg.Ledger.State, Trust: cfg.Trust}, cfg.Ledger.Tip().Height, l.view.producerAt(cfg.Ledger.Tip().Height))
+
+	cfg.Txs.Preferred = l.core.Preferred
+	cfg.Txs.Unknown = cfg.Pool.Unknown
+	l.reconciler = txs.NewReconciler(cfg.Txs, cfg.Seed, now)
+
+	l.core.SetSliceWait(p.inflow.sliceWait)
+	l.setRules(rules)
+	if maxHeight := l.view.maxSnapshot(); maxHeight > 0 { // the core requests a snapshot only if the ledger is empty
+		l.core.AllowSnapshot(rules.Limits.MaxLifetime, maxHeight)
+	}
+
+	// The last recovery comes before the stored evidence, since it may have ended the halt that the evidence caused.
+	finalityConfig := finality.Config{State: cfg.Ledger.State, Trust: cfg.Trust}
+	l.finality = finality.New(finalityConfig, tip.Height, l.view.producerAt(tip.Height))
 	if s := l.view.lastRecovery(); s != nil {
 		l.finality.Closed(s)
 	}
@@ -82,61 +94,79 @@ func newLoop(p *parts, now time.Time) *loop {
 	return l
 }
 
-// run calls the queued events, passes blocks to the committer, and carries out the cores' effects. It outlasts the committer.
+// run calls the queued events, passes blocks to the committer, and carries out the cores' effects. It outlasts the
+// committer.
 func (l *loop) run() {
 	l.started.Store(true)
 	defer l.end()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	wokenAt := time.Now()
 	for !l.isOver {
-		var to chan<- []*chain.Checked // nil while there is no block to commit, so that the select below never chooses it
+		// The committer may be waiting for the loop, so the loop offers it blocks only in the select. Without blocks
+		// the channel is nil, and the select never chooses it.
+		var toCommitter chan<- []*chain.Checked
 		next := l.nextCommit()
 		if len(next) > 0 {
-			to = l.committer.batches
+			toCommitter = l.committer.batches
 		}
 		l.metrics.busy.Add(time.Since(wokenAt).Seconds())
+
 		var ev event
 		select {
 		case ev = <-l.events:
-		case to <- next:
+		case toCommitter <- next:
 			l.commitQueue = l.commitQueue[len(next):]
 		case <-timer.C:
 		}
+
 		wokenAt = time.Now()
 		if ev != nil {
 			ev(l, wokenAt)
 		}
-		if at := l.core.Deadline(); !at.IsZero() && !at.After(wokenAt) {
-			l.core.Tick(wokenAt)
-		}
-		l.finality.Tick(wokenAt)
-		if !l.reconciler.Deadline().After(wokenAt) {
-			l.reconciler.Tick(wokenAt)
-		}
+		l.tick(wokenAt)
+
 		l.drain(time.Now())
 		l.updateProgress()
 		l.updateRelaying()
-		timer.Reset(time.Until(deadline.Earliest(l.reconciler.Deadline(), l.core.Deadline(), l.finality.Deadline())))
+
+		wakeAt := deadline.Earliest(l.reconciler.Deadline(), l.core.Deadline(), l.finality.Deadline())
+		timer.Reset(time.Until(wakeAt))
 	}
 }
 
-// end stores the final counters, unblocks goroutines that wait for room in the loop's queue, and waits for those that the loop has started.
+// tick lets the cores handle the deadlines that have passed.
+func (l *loop) tick(now time.Time) {
+	if deadline.Due(l.core.Deadline(), now) {
+		l.core.Tick(now)
+	}
+	l.finality.Tick(now)
+	if !l.reconciler.Deadline().After(now) {
+		l.reconciler.Tick(now)
+	}
+}
+
+// end stores the final counters, unblocks goroutines that wait for room in the loop's queue, and waits for those that
+// the loop has started.
 func (l *loop) end() {
 	l.finalStats.Store(&stats{l.core.Stats(), l.reconciler.Stats()})
 	close(l.done)
 	l.rebuilder.running.Wait()
 }
 
-// drain carries out the cores' effects until there are none.
+// drain carries out the cores' effects until there are none. The result of an effect, which the loop reports to a
+// core, may cause further ones.
 func (l *loop) drain(now time.Time) {
 	for {
 		l.drainFinality(now)
-		list := l.core.Effects()
-		for _, x := range list {
+		effects := l.core.Effects()
+		for _, x := range effects {
 			l.apply(now, x)
 		}
-		if !l.poolSync.drain(now, l.reconciler) && len(list) == 0 {
+		reconcilerHadEffects := l.poolSync.drain(now, l.reconciler)
+
+		if len(effects) == 0 && !reconcilerHadEffects {
 			return
 		}
 	}
@@ -152,6 +182,7 @@ func (l *loop) apply(now time.Time, x effect.Effect) {
 	case effect.Assemble:
 		l.assemble(now, x.Block)
 	case effect.Rebuild:
+		// The full ID is compared too, since two blocks can have the same short ID.
 		if c := l.blocks.coded(message.ShortID(x.Block)); c != nil && c.id == x.Block {
 			l.rebuilder.running.Go(func() { l.rebuilder.rebuild(c, x.Part) })
 		}
@@ -183,29 +214,44 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 	switch m := x.Msg.(type) {
 	case *message.Announce:
 		l.blocks.get(m.Block.ID).completeAnnounce(m)
-		if isUpgrade := m.Header.Closing && !l.cfg.Ledger.State().Amendable(); isUpgrade {
+
+		// The closing block that upgrades a network has a header that outdated software cannot read.
+		isUpgrade := m.Header.Closing && !l.cfg.Ledger.State().Amendable()
+		if isUpgrade {
 			x.To = slices.DeleteFunc(slices.Clone(x.To), l.peers.isOutdated)
 		}
+
 	case *message.Fetch:
 		l.inflow.isFetching.Store(true)
 		l.blocks.recordFetch(m.Block, x.To[0], m.RequestID)
+
+		// A neighbour may send only as many answers as it has credit for.
 		bytes, messages := maxFetchReply(m, &l.blocks.get(m.Block).header.Header, l.limits())
 		l.peers.credits.grant(x.To[0], bytes, messages)
+
 	case *message.GetRange:
 		x.Msg = l.prepareRange(x.To[0], *m)
+
 	case *message.Shards:
 		l.sendOrQueueShards(now, x, m)
 		return
+
 	case *message.Seal:
-		if m.Seal = cmp.Or(m.Seal, l.blocks.seal(m.Block)); m.Seal == nil { // the block is from before the network had several orderers
-			return
+		m.Seal = cmp.Or(m.Seal, l.blocks.seal(m.Block))
+		if m.Seal == nil {
+			return // the block is from before the network had several orderers
 		}
-	case *message.GetShards, *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards:
+
+	case *message.GetShards, *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply,
+		*message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards,
+		*message.AvailableShards:
 		// These messages are complete already.
-	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes,
-		*message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
+
+	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs,
+		*message.Routes, *message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
 		// The core never sends these messages. Other methods of the driver do.
 	}
+
 	l.sendToAll(now, x.To, x.Msg)
 }
 

@@ -13,8 +13,8 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// publisher drives the core that sends and relays new transactions. It has a goroutine of its own, since GossipSub's Publish may
-// block for a while, and since the driver's loop should not do work for each transaction.
+// publisher drives the core that sends and relays new transactions. It has a goroutine of its own, since GossipSub's
+// Publish may block for a while, and since the driver's loop should not do work for each transaction.
 type publisher struct {
 	*env
 	admission *admission
@@ -28,9 +28,14 @@ type publisher struct {
 
 func newPublisher(e *env, a *admission) *publisher {
 	cfg := txroute.Config{
-		Self: e.cfg.Self, FullMeshMax: cmp.Or(e.cfg.Protocol.FullMeshMax, e.cfg.Protocol.Full), MeshDegree: p2p.MeshDegree, Gossip: e.cfg.GossipTxs,
-		Preferred: e.cfg.Host.Selected, InPool: e.cfg.Pool.Has, Pending: e.cfg.Pool.Local,
-		Queued: func(to wire.PeerID) int { return e.cfg.Host.Queued(to, wire.Txs) },
+		Self:        e.cfg.Self,
+		FullMeshMax: cmp.Or(e.cfg.Protocol.FullMeshMax, e.cfg.Protocol.Full),
+		MeshDegree:  p2p.MeshDegree,
+		Gossip:      e.cfg.GossipTxs,
+		Preferred:   e.cfg.Host.Selected,
+		InPool:      e.cfg.Pool.Has,
+		Pending:     e.cfg.Pool.Local,
+		Queued:      func(to wire.PeerID) int { return e.cfg.Host.Queued(to, wire.Txs) },
 	}
 	return &publisher{env: e, admission: a, core: txroute.New(cfg, e.cfg.Seed), wake: make(chan struct{}, 1)}
 }
@@ -39,9 +44,13 @@ func newPublisher(e *env, a *admission) *publisher {
 func (p *publisher) with(fn func(c *txroute.Core, now time.Time)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	fn(p.core, time.Now())
 	p.reportOutlet()
-	if at := p.core.Deadline(); p.core.HasEffects() || !at.IsZero() && (p.wakeAt.IsZero() || at.Before(p.wakeAt)) {
+
+	dueAt := p.core.Deadline()
+	isDueSooner := !dueAt.IsZero() && (p.wakeAt.IsZero() || dueAt.Before(p.wakeAt))
+	if p.core.HasEffects() || isDueSooner {
 		signal(p.wake)
 	}
 }
@@ -58,6 +67,7 @@ func (p *publisher) reportOutlet() {
 func (p *publisher) run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -65,12 +75,9 @@ func (p *publisher) run(ctx context.Context) error {
 		case <-p.wake:
 		case <-timer.C:
 		}
-		p.mu.Lock()
-		p.core.Tick(time.Now())
-		p.reportOutlet()
-		effects, next := p.core.Effects(), p.core.Deadline()
-		p.wakeAt = next
-		p.mu.Unlock()
+
+		// The effects are carried out without mu, since gossip may block.
+		effects, wakeAt := p.tick()
 		for _, x := range effects {
 			switch x := x.(type) {
 			case txroute.Send:
@@ -79,10 +86,25 @@ func (p *publisher) run(ctx context.Context) error {
 				p.gossip(x.Txs)
 			}
 		}
-		if timer.Stop(); !next.IsZero() {
-			timer.Reset(time.Until(next))
+
+		timer.Stop()
+		if !wakeAt.IsZero() {
+			timer.Reset(time.Until(wakeAt))
 		}
 	}
+}
+
+// tick lets the core handle its deadlines, and returns its effects and its next deadline.
+func (p *publisher) tick() (effects []txroute.Effect, wakeAt time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	p.core.Tick(time.Now())
+	p.reportOutlet()
+
+	effects = p.core.Effects()
+	p.wakeAt = p.core.Deadline()
+	return effects, p.wakeAt
 }
 
 // sendToEach sends a message. Transactions for which a queue has no room arrive by gossip or reconciliation.
@@ -94,6 +116,7 @@ func (p *publisher) sendToEach(x txroute.Send) {
 			full++
 		}
 	}
+
 	if x.Overflowed(full) {
 		p.admission.overflowed()
 	}
@@ -106,6 +129,8 @@ func (p *publisher) gossip(batch []*block.Tx) {
 	if err := p.cfg.Host.Publish(b); err != nil {
 		p.log.Warn("gossip of transactions failed, pool reconciliation will deliver them", "txs", len(batch), "err", err)
 	}
+
+	// A full queue is no error of Publish. It shows only in GossipSub's count.
 	if n := p.cfg.Host.Overflows(); n > p.overflows {
 		p.overflows = n
 		p.admission.overflowed()
@@ -125,23 +150,26 @@ func (l *loop) updateReach() {
 	l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetMembers(now, l.memberCount) })
 }
 
-// updateRelaying tells the publisher when this peer begins or ceases to drop transactions that are valid at the tip of the chain,
-// and how far it is behind.
+// updateRelaying tells the publisher when this peer begins or ceases to drop transactions that are valid at the tip of
+// the chain, and how far it is behind.
 func (l *loop) updateRelaying() {
-	if drops := l.view.isCatchingUp(CatchupGap) || l.view.halted() != nil || !l.cfg.Ledger.KnowsUnexpired(); drops != l.dropsTxs {
+	drops := l.view.isCatchingUp(CatchupGap) || l.view.halted() != nil || !l.cfg.Ledger.KnowsUnexpired()
+	if drops != l.dropsTxs {
 		l.dropsTxs = drops
 		l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetBehind(now, drops) })
 	}
 
-	own, confirmed := l.cfg.Ledger.Tip().Height, l.view.progress.Load().Confirmed
-	if gap := confirmed - min(own, confirmed); gap != l.gap {
+	own := l.cfg.Ledger.Tip().Height
+	confirmed := l.view.progress.Load().Confirmed
+	gap := confirmed - min(own, confirmed)
+	if gap != l.gap {
 		l.gap = gap
 		l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetHeights(now, own, confirmed) })
 	}
 }
 
-// Publish sends transactions that are in this peer's pool to all members, or towards the orderers. It never blocks: admission control
-// bounds how many wait. Before Run they stay queued.
+// Publish sends transactions that are in this peer's pool to all members, or towards the orderers. It never blocks:
+// admission control bounds how many wait. Before Run they stay queued.
 func (d *Driver) Publish(list []*block.Tx) {
 	d.publisher.with(func(c *txroute.Core, now time.Time) { c.Submit(now, list) })
 }

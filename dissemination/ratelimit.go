@@ -27,8 +27,8 @@ const (
 	sliceCost         = 20 * time.Microsecond  // a few lookups
 	bytesPerSec       = 32 << 20               // number of bytes whose decoding costs one second
 
-	// leafCost is for each leaf in the answer to a GetShards; a leaf has at least 1 KiB. Leaves that this peer lacks cost nothing: a faulty
-	// orderer can make honest neighbours request them again and again.
+	// leafCost is for each leaf in the answer to a GetShards; a leaf has at least 1 KiB. Leaves that this peer lacks
+	// cost nothing: a faulty orderer can make honest neighbours request them again and again.
 	leafCost = 1 << 10 * time.Second / bytesPerSec
 
 	// laneBurst is the burst tolerance of a lane. After a pause, the queued blocks of two seconds may arrive
@@ -38,11 +38,12 @@ const (
 	noBurst time.Duration = 0
 )
 
-// The rates of gossip, as the minimum mean interval between two messages. A member can make all messages that an honest peer relays
-// stale for the receivers, by sending them the transactions first. So a peer relays fewer messages than its neighbours tolerate.
-// Reconciliation spreads the transactions of the others.
+// The rates of gossip, as the minimum mean interval between two messages. A member can make all messages that an honest
+// peer relays stale for the receivers, by sending them the transactions first. So a peer relays fewer messages than its
+// neighbours tolerate. Reconciliation spreads the transactions of the others.
 const (
-	// ignoredGossipInterval is for messages of a neighbour whose gossip is being ignored. A neighbour that sends more is penalized.
+	// ignoredGossipInterval is for messages of a neighbour whose gossip is being ignored. A neighbour that sends more
+	// is penalized.
 	ignoredGossipInterval = 200 * time.Microsecond
 	ignoredGossipBurst    = 20_000 * ignoredGossipInterval
 	// relayInterval is for all messages that this peer relays, and senderRelayInterval for those from one neighbour.
@@ -60,9 +61,9 @@ const (
 	// for 1 MiB. A peer that needs many old blocks is far behind, and uses catch-up instead.
 	diskReadInterval = 50 * time.Millisecond
 	// rangeInterval is for ranges of blocks. Reading a range of 2 MiB takes 5 ms. The interval allows a neighbour 40
-	// MiB or 5,120 small blocks per second, and a peer that catches up asks eight neighbours. In a test with a fifth of this
-	// interval and five peers on two processor cores, four peers that requested ranges as fast as possible used both
-	// cores.
+	// MiB or 5,120 small blocks per second, and a peer that catches up asks eight neighbours. In a test with a fifth of
+	// this interval and five peers on two processor cores, four peers that requested ranges as fast as possible used
+	// both cores.
 	rangeInterval = 50 * time.Millisecond
 )
 
@@ -75,14 +76,17 @@ func laneCost(m message.Message, bytes int) time.Duration {
 	case *message.Fetch, *message.GetShards: // onGetShards adds leafCost
 		d = fetchCost
 	case *message.Pull:
-		if d = pullCost; m.Upto <= m.Tip { // only asks for the height
+		d = pullCost
+		if m.Upto <= m.Tip { // only asks for the height
 			d = tipCost
 		}
 	case *message.Seal:
 		d = announceCost + time.Duration(m.Signatures)*signatureCost
 	case *message.Evidence:
 		d = evidenceCost
-	case *message.Tip, *message.Ordering, *message.Observe, *message.Arrivals, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Routes, *message.Relaying:
+	case *message.Tip, *message.Ordering, *message.Observe, *message.Arrivals, *message.BlockComplete,
+		*message.ShardsAck, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Routes,
+		*message.Relaying:
 		d = tipCost
 	case *message.Manifest:
 		d = manifestCost
@@ -100,6 +104,9 @@ func laneCost(m message.Message, bytes int) time.Duration {
 }
 
 // rateLimit delays or ignores messages per peer, by the generic cell rate algorithm (ITU-T I.371).
+//
+// Unlike with a rate.Limiter, a message waits only for the cost of earlier ones, and may cost more than the burst.
+// So a cost can be added after the work is done, and the burst can be zero.
 type rateLimit struct {
 	perPeer[time.Time]               // the algorithm's theoretical arrival time
 	burst              time.Duration // burst tolerance
@@ -131,7 +138,8 @@ func (t *rateLimit) spend(from wire.PeerID, cost time.Duration) (delay time.Dura
 	return delay
 }
 
-// forgetPaid frees the memory of the peers that owe nothing. A debt outlasts its connection, or a new one would reset the limit.
+// forgetPaid frees the memory of the peers that owe nothing. A debt outlasts its connection, or a new one would reset
+// the limit.
 func (t *rateLimit) forgetPaid() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -13,52 +13,77 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// onSeal verifies a seal by the rules at the height that its sender claims. If blocks below that height are missing, they may change the
-// orderers, and a seal by other ones is ignored.
+// onSeal verifies a seal by the rules at the height that its sender claims. If blocks below that height are missing,
+// they may change the orderers, and a seal by other ones is ignored.
 func (d *Driver) onSeal(from wire.PeerID, m *message.Seal) error {
 	state := d.cfg.Ledger.State()
-	if !finality.Wants(state.Tip.Height, m.Height) || d.blocks.seal(m.Block) != nil {
+	isNeeded := finality.Wants(state.Tip.Height, m.Height) && d.blocks.seal(m.Block) == nil
+	if !isNeeded {
 		return nil
 	}
+
+	// With BFT a single signature is a partial seal, even where one orderer is left: a neighbour that lacks the closing
+	// block may relay what a faulty orderer has signed by the former rules.
 	rules, settled := state.RulesAt(m.Height)
-	// Also where one orderer is left: a neighbour that lacks the closing block may relay what a faulty one has signed by the former rules.
-	if rules.BFT && m.Seal.Kind == block.SealByOrderers && len(m.Seal.Signatures) == 1 {
+	isPartial := rules.BFT && m.Seal.Kind == block.SealByOrderers && len(m.Seal.Signatures) == 1
+	if isPartial {
 		return d.onPartialSeal(from, m, rules)
 	}
+
 	own, hasBlock := d.view.otherBlock(m)
 	if hasBlock {
 		return nil
 	}
-	var err error
-	if !rules.NeedsSeal() && m.Seal.Kind == block.SealByOrderers {
-		err = fmt.Errorf("%w: a seal at height %d, where one orderer signs", wire.ErrMalformed, m.Height)
-	} else {
-		err = rules.VerifySeal(m.Block, m.Seal)
-	}
-	switch {
-	case err == nil:
-		d.post(func(l *loop, _ time.Time) { l.finality.OnSeal(from, finality.Claim{Seal: m, Rules: rules.Number}, own) })
-	case settled:
+
+	if err := verifySeal(rules, m); err != nil {
+		if !settled {
+			return nil // the seal may be valid by rules that this peer does not know yet
+		}
 		return err
 	}
+
+	claim := finality.Claim{Seal: m, Rules: rules.Number}
+	d.post(func(l *loop, _ time.Time) { l.finality.OnSeal(from, claim, own) })
 	return nil
 }
 
-// onPartialSeal verifies a partial seal. It ignores one that is of no use, or whose block names other rules than those at the claimed height.
+// verifySeal returns an error unless a complete seal is valid by the rules.
+func verifySeal(rules *chain.Rules, m *message.Seal) error {
+	if !rules.NeedsSeal() && m.Seal.Kind == block.SealByOrderers {
+		return fmt.Errorf("%w: a seal at height %d, where one orderer signs", wire.ErrMalformed, m.Height)
+	}
+	return rules.VerifySeal(m.Block, m.Seal)
+}
+
+// onPartialSeal verifies a partial seal. It ignores one that is of no use, or whose block names other rules than those
+// at the claimed height.
 func (d *Driver) onPartialSeal(from wire.PeerID, m *message.Seal, rules *chain.Rules) error {
-	b, signer := d.blocks.get(m.Block), bits.TrailingZeros64(m.Seal.Signers)
-	if b == nil || b.header.Params != rules.Number || b.partial.Load()&m.Seal.Signers != 0 {
+	b := d.blocks.get(m.Block)
+	if b == nil || b.header.Params != rules.Number {
 		return nil
 	}
-	if signer >= len(rules.Orderers) || !sig.Verify(rules.Orderers[signer], block.DomainSeal, rules.Network, m.Block[:], m.Seal.Signatures[0]) {
-		return fmt.Errorf("partial seal of block %s: wrong signature of signer %d of %d orderers", m.Block.Short(), signer, len(rules.Orderers))
+
+	// Signers has a bit for each orderer. In a partial seal only one is set.
+	isRepeated := b.partial.Load()&m.Seal.Signers != 0
+	if isRepeated {
+		return nil
 	}
+
+	signer := bits.TrailingZeros64(m.Seal.Signers)
+	isValid := signer < len(rules.Orderers) &&
+		sig.Verify(rules.Orderers[signer], block.DomainSeal, rules.Network, m.Block[:], m.Seal.Signatures[0])
+	if !isValid {
+		return fmt.Errorf("partial seal of block %s: wrong signature of signer %d of %d orderers",
+			m.Block.Short(), signer, len(rules.Orderers))
+	}
+
 	b.partial.Or(m.Seal.Signers)
 	d.post(func(l *loop, _ time.Time) { l.finality.OnPartialSeal(from, m) })
 	return nil
 }
 
-// otherBlock returns the ledger's block at the height of a seal, if that is not the sealed block. HasBlock means that it is.
+// otherBlock returns the ledger's block at the height of a seal, if that is not the sealed block. HasBlock means that
+// it is.
 func (v *chainView) otherBlock(m *message.Seal) (own *chain.SealedHeader, hasBlock bool) {
 	own = v.sealedHeader(m.Height)
 	if own != nil && own.Header.ID() == m.Block {
@@ -67,7 +92,8 @@ func (v *chainView) otherBlock(m *message.Seal) (own *chain.SealedHeader, hasBlo
 	return own, false
 }
 
-// sealedHeader returns the header at a height with its seal, which may be nil. If the ledger does not have them, it returns nil.
+// sealedHeader returns the header at a height with its seal, which may be nil. If the ledger does not have them, it
+// returns nil.
 func (v *chainView) sealedHeader(height uint64) *chain.SealedHeader {
 	s, err := v.cfg.Ledger.Seal(height)
 	if err != nil {
@@ -80,15 +106,16 @@ func (v *chainView) sealedHeader(height uint64) *chain.SealedHeader {
 	return &chain.SealedHeader{SignedHeader: h, Seal: s}
 }
 
-// Seal appends a proposed block as soon as this peer has it, and sends its seal to other peers. The orderers of this network must
-// have made the seal.
+// Seal appends a proposed block as soon as this peer has it, and sends its seal to other peers. The orderers of this
+// network must have made the seal.
 func (d *Driver) Seal(height uint64, id block.ID, s *block.Seal) {
 	m := &message.Seal{Block: id, Height: height, Signatures: len(s.Signatures), Seal: s}
 	own, _ := d.view.otherBlock(m)
 	d.post(func(l *loop, _ time.Time) { l.finality.OwnSeal(m, own) })
 }
 
-// SendPartialSeal sends a seal that has only the signature of this peer's orderer to other peers. With those of a quorum of BFT they append the block.
+// SendPartialSeal sends a seal that has only the signature of this peer's orderer to other peers. With those of a
+// quorum of BFT they append the block.
 func (d *Driver) SendPartialSeal(height uint64, id block.ID, s *block.Seal) {
 	d.post(func(l *loop, _ time.Time) {
 		l.core.PartlySealed("", &message.Seal{Block: id, Height: height, Signatures: 1, Seal: s})

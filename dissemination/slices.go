@@ -21,8 +21,8 @@ func (f *inflow) onSliceMessage(from wire.PeerID, m message.Message) {
 	})
 }
 
-// joinSlices queues the batches that the core has completed, until ctx ends. It has a goroutine of its own, so that a full
-// queue does not block the lane of the relay that happens to complete another peer's batch.
+// joinSlices queues the batches that the core has completed, until ctx ends. It has a goroutine of its own, so that a
+// full queue does not block the lane of the relay that happens to complete another peer's batch.
 func (f *inflow) joinSlices(ctx context.Context) error {
 	for ctx.Err() == nil {
 		var batch txslice.Batch
@@ -45,7 +45,7 @@ func (f *inflow) joinSlices(ctx context.Context) error {
 
 // queueBatch queues a batch as if its origin had pushed it. The origin answers for it, since it matches the manifest.
 func (f *inflow) queueBatch(b txslice.Batch) {
-	if b.Txs != nil {
+	if b.Txs != nil { // it is not sliced, and has only waited for the sliced batches before it
 		f.queue(pushedBy(b.Origin, b.Txs))
 		return
 	}

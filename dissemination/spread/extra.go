@@ -27,7 +27,7 @@ func (s *sender) onSourceReport(now time.Time, b *entry, from wire.PeerID, m *me
 	b.source.part(m.Part).reports[from] = report
 	if _, completed := b.source.completedAfter[from]; !completed && !b.source.reporters[from] && m.Part == message.PartBody {
 		b.source.reporters[from] = true
-		s.mesh.witnessProbes(b.source, s.byID[from], m.Leaves)
+		s.mesh.confirmProbes(b.source, s.byID[from], m.Leaves)
 		s.noteLoss(now, b, b.source.body.reports[from])
 	}
 	if m.Part == message.PartBody { // a peer reports on the body only after it has completed the ID list

@@ -42,7 +42,7 @@ type probation struct {
 type probe struct {
 	relay     *neighbour
 	leaf      int
-	witnesses int // number of peers that have received the leaf
+	receivers int // number of peers that have received the leaf
 }
 
 // withoutProbation returns the relays for a cold block: those that are not on probation, if they can carry it.
@@ -89,16 +89,17 @@ func (r *meshRelays) queueProbes(b *entry, first int) int {
 	return len(source.probes)
 }
 
-// witnessProbes handles a peer's first report on a block, which lists the leaves that it lacks. Later reports follow repairs. A
+// confirmProbes handles a peer's first report on a block, which lists the leaves that it lacks. Later reports follow repairs. A
 // probation ends on the word of a relay that is not on probation, or of most neighbours.
-func (r *meshRelays) witnessProbes(source *sourceBlock, from *neighbour, lacks []message.Run) {
+func (r *meshRelays) confirmProbes(source *sourceBlock, from *neighbour, lacks []message.Run) {
 	for i := range source.probes {
 		p := &source.probes[i]
 		isLacked := slices.ContainsFunc(lacks, func(run message.Run) bool { return run.First <= p.leaf && p.leaf-run.First < run.Count })
 		if state := &source.body.leaves[p.leaf]; isLacked || from == p.relay || state.relays != 1 || source.suspects[p.relay.id] {
 			continue
 		}
-		if p.witnesses++; from.relay.probation == nil || 2*p.witnesses >= len(r.peers) {
+		p.receivers++
+		if from.relay.probation == nil || 2*p.receivers >= len(r.peers) {
 			p.relay.relay.probation = nil
 		}
 	}

@@ -343,7 +343,7 @@ func (s *sender) onSourceComplete(now time.Time, b *entry, from wire.PeerID, m *
 	}
 	source.completedAfter[from] = now.Sub(b.firstSeen)
 	if !source.reporters[from] {
-		s.mesh.witnessProbes(source, s.byID[from], m.Outstanding)
+		s.mesh.confirmProbes(source, s.byID[from], m.Outstanding)
 	}
 	if len(source.completedAfter) >= len(s.peers) { // the queued shards are no longer needed
 		s.pacer.drop(func(batch *shardBatch) bool { return batch.block == b })

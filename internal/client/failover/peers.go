@@ -53,7 +53,7 @@ type Peers struct {
 
 	mu      sync.Mutex // guards all below
 	network string     // "": not known yet
-	witness string     // who has reported the network, for errors
+	namedBy string     // who has reported the network, for errors
 	current int        // index of the peer with which operations begin
 	checked []bool     // by peer: it has shown the right network, and has not failed since
 	chosen  bool       // a survey has chosen the first peer
@@ -65,7 +65,7 @@ type Peers struct {
 func New(cfg Config) *Peers {
 	p := &Peers{nodes: cfg.Nodes, patience: cfg.Patience, checked: make([]bool, len(cfg.Nodes)), chosen: len(cfg.Nodes) == 1}
 	if cfg.Network != (block.ID{}) {
-		p.network, p.witness = cfg.Network.String(), "the expected network"
+		p.network, p.namedBy = cfg.Network.String(), "the expected network"
 	}
 	p.alone = len(p.nodes) == 1 && p.patience == 0 && p.network == ""
 	return p
@@ -159,12 +159,12 @@ var errOtherNetwork = errors.New("give only peers of one network")
 // compare returns an error unless the genesis that a peer reports is the client's. The caller holds mu.
 func (p *Peers) compare(i int, genesis, name string) error {
 	if p.network == "" {
-		p.network, p.witness = genesis, "the node at "+p.nodes[i].Conn.Addr
+		p.network, p.namedBy = genesis, "the node at "+p.nodes[i].Conn.Addr
 	}
 	if genesis != p.network {
 		p.checked[i] = false
 		return final{errkind.Usagef("the node at %s is in %s with genesis %.8s, but %s has genesis %.8s: %w",
-			p.nodes[i].Conn.Addr, name, genesis, p.witness, p.network, errOtherNetwork)}
+			p.nodes[i].Conn.Addr, name, genesis, p.namedBy, p.network, errOtherNetwork)}
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ var errDuplicate = errors.New("tx already exists in cache")
 
 const poolIsFull = "mempool is full"
 
-const raiseTxLimit = "the administrators can raise it with peer chain propose --set max_tx_bytes=BYTES"
+const raiseTxLimit = "the administrators can raise it, up to 1 MiB, with peer chain propose --set max_tx_bytes=BYTES"
 
 // checks collects the application's results for the transactions of a submission. The node's verdicts have only those of refusals.
 type checks struct {

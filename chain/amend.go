@@ -172,6 +172,7 @@ func (r *Rules) withLife(s *Step) (*Rules, error) {
 // begin another life. It also returns an error if the orderer's last renewal was just before: otherwise an orderer that has used few of
 // the past minutes could close one block after another.
 func (r *Rules) noteRenewal(before *Rules, blockTime int64) error {
+	// A renewal is the only step of its change, so at most one life differs.
 	for key, life := range r.Lives {
 		if life == before.Lives[key] {
 			continue

@@ -35,7 +35,8 @@ type appSubmission struct {
 }
 
 // submit is dissemination.Intake.Submit with the application's check. Each piece is admitted, checked and pooled before the next. So a
-// request whose checks take long holds little of the admission window, and blocks take what the application would have to check again.
+// request whose checks take long holds little of the admission window. Blocks can also take its first pieces meanwhile,
+// which the application would otherwise have to recheck after each commit.
 func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
 	if n.app == nil {
 		return n.submitUnchecked(ctx, txs)
@@ -126,7 +127,8 @@ type piece struct {
 	bytes   int
 }
 
-// pieces divides a request. The first piece has all that is no payload, since Intake limits the look-ups of changes by the call.
+// pieces divides a request. All changes and markers go into the first piece: to look a refused change up reads the whole
+// index, and Intake does that only once for each call.
 func pieces(txs []*block.Tx) []piece {
 	list := make([]piece, 2) // one for the other kinds, and the first one for payloads
 	for i, t := range txs {

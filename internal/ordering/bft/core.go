@@ -47,17 +47,19 @@ type Core struct {
 	cannotCheck bool   // see SetCanCheck
 	skewed      int    // see compareClock
 
-	term     term
-	pace     pace
-	window   window
-	overlap  overlap
 	instance instance
 	next     map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
 	heard    map[block.PublicKey]uint64           // the last height at which each orderer has prepared the sealed block
 	recent   [recentBlocks]block.Tip              // the last blocks of the ledger, by their heights modulo the length
-	watched  Pending
-	backlog  backlog
-	handed   []handOver // by the index of an orderer
+
+	// These decide when a leader proposes, how much, and when it is replaced.
+	term    term       // the present leader's run of blocks
+	pace    pace       // how long blocks take, which sets the round's time-out
+	window  window     // the limit on a block's size that keeps it within that time-out
+	overlap overlap    // a proposal for the height after the next block
+	watched Pending    // the transactions that the leader has to include in time
+	backlog backlog    // for how long blocks have left transactions waiting
+	handed  []handOver // the last batch of watched transactions that was sent to each orderer, by its index
 
 	loadedUntil time.Time // see noteLoad
 

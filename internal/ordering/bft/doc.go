@@ -32,6 +32,15 @@
 // The clauses of these rules, and those of the specification's section "Rounds", are named where they are enforced, as
 // in "Rule onePrepare". TestEveryRuleIsNeeded leaves out each of them, and shows what breaks.
 //
+// # Terms
+//
+// An orderer wishes for a round when it asks to enter it. It hands transactions over when it sends them to the leader,
+// which it may then hold to account. A marker is the transaction after which an orderer that has lost its votes may
+// vote again.
+//
+// State.Voted is the block for which the orderer has sent a Prepare. State.Prepared and State.Decided are named for
+// what a quorum has done, so they cause the next vote: a Commit, and a Sign.
+//
 // # The driver
 //
 // The package is sans-IO. One goroutine owns the Core. After any call, and at the Deadline, it calls Step and carries

@@ -45,11 +45,12 @@
 //   - The RollCall applies if the files suggest a copy (package origin). It waits without a time-out for a
 //     confirmation: a block that is younger than this process, or answers from all required peers. It relies on
 //     clocks, and on the peers that an old ledger knows. Until it ends, a file called the mark keeps the doubt across
-//     restarts. The mark has nothing to do with a marker.
+//     restarts. The mark has nothing to do with a marker. Even without such a sign, it makes a single orderer ask its
+//     neighbours for headers, and wait if one of them has its signature above its own height.
 //   - Package founders makes the homes of a deployment begin a chain only if every founder reports that it has none.
 //
-// A snapshot of a whole machine shows no sign of a copy. A single orderer then has only its startup quorum, and an
-// orderer of BFT counts among the faulty ones.
+// A snapshot of a whole machine shows no sign of a copy. A single orderer then has only its startup quorum and
+// those headers, and an orderer of BFT counts among the faulty ones.
 //
 // # Where it is enforced
 //

@@ -73,7 +73,7 @@ func decodeInfo(m message) (app.Network, error) {
 func encodeState(s app.State) message {
 	return encode(&abcipb.InfoResponse{
 		Height:    int64(s.Height),
-		AppHash:   s.Hash,
+		AppHash:   present(s.Hash),
 		Extension: &abcipb.InfoResponse_Extension{LastBlockId: s.Block[:], DurableHeight: s.Durable},
 	})
 }

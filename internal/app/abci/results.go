@@ -38,7 +38,7 @@ func encodeAnswer(r app.Result) message {
 	return encode(&abcipb.QueryResponse{
 		Code:  r.Code,
 		Log:   truncate(r.Log, overlongLog),
-		Value: truncate(r.Data, overlongAnswer),
+		Value: present(truncate(r.Data, overlongAnswer)),
 	})
 }
 
@@ -61,7 +61,7 @@ func encodeCheckResult(r app.Result) message {
 	return encode(&abcipb.TxResult{
 		Code: r.Code,
 		Log:  truncate(r.Log, overlongLog),
-		Data: truncate(r.Data, overlongData),
+		Data: present(truncate(r.Data, overlongData)),
 	})
 }
 

@@ -179,3 +179,13 @@ func TestServedPanicFailsOnlyItsCall(t *testing.T) {
 		t.Errorf("the state of Check is %d, and Info returns %v", c.CheckState(), err)
 	}
 }
+
+// The gateway's JSON shows nil as null, and empty data as "".
+func TestEmptyDataStaysPresent(t *testing.T) {
+	answer, _ := decodeAnswer(encodeAnswer(app.Result{}))
+	check, _ := decodeTxResult(encodeCheckResult(app.Result{}), new(0))
+	state, _, _ := decodeState(encodeState(app.State{}))
+	if answer.Data == nil || check.Data == nil || state.Hash == nil {
+		t.Errorf("the answer, the check and the state have %#v, %#v and %#v", answer.Data, check.Data, state.Hash)
+	}
+}

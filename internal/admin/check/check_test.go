@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,13 +42,18 @@ func newGenesis(name string) *genesis.Genesis {
 	}))
 }
 
-// onFreePort returns loopback addresses for QUIC and TCP with one port.
+// portsTried counts the candidates of onFreePort, so that it repeats none soon.
+var portsTried atomic.Int64
+
+// onFreePort returns loopback addresses for QUIC and TCP with one port. The port lies above those of testnets, and below
+// those that the system gives to a visitor's socket.
 func onFreePort() []string {
+	const first, count = 32_001, 700
 	for {
-		l := testkit.Must(net.Listen("tcp4", "127.0.0.1:0"))
-		l.Close()
-		if tryBind("udp4", l.Addr().String()) == nil {
-			return address.WithFallbacks([]string{tcpAddr(l)})
+		port := first + (int64(os.Getpid())*97+portsTried.Add(1))%count
+		addr := fmt.Sprint("127.0.0.1:", port)
+		if tryBind("tcp4", addr) == nil && tryBind("udp4", addr) == nil {
+			return address.WithFallbacks([]string{fmt.Sprint("/ip4/127.0.0.1/tcp/", port)})
 		}
 	}
 }

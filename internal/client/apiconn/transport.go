@@ -48,6 +48,7 @@ type pool struct {
 	presented    atomic.Pointer[tls.Certificate] // the client's, in the first handshake
 	answers      atomic.Uint64                   // number of responses
 	connecting   chan struct{}                   // full while a request waits for a connection
+	dialling     chan struct{}                   // full while a dial runs, which may outlast that wait
 }
 
 func newTransport(cfg Config, tlsConfig *tls.Config, proxy *proxy) *transport {
@@ -59,6 +60,7 @@ func newTransport(cfg Config, tlsConfig *tls.Config, proxy *proxy) *transport {
 func (t *transport) newPool() *pool {
 	p := &pool{
 		connecting: make(chan struct{}, 1),
+		dialling:   make(chan struct{}, 1),
 		http2:      &http.Transport{Protocols: new(http.Protocols), DialContext: t.dialHTTP2, IdleConnTimeout: idleTimeout},
 		http1:      &http.Transport{Protocols: new(http.Protocols), DialContext: t.dial, IdleConnTimeout: idleTimeout, TLSClientConfig: t.tls.Clone()},
 	}
@@ -83,6 +85,18 @@ func (t *transport) newPool() *pool {
 }
 
 func (t *transport) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if turn, ok := ctx.Value(turnKey{}).(*turn); ok {
+		select {
+		case turn.pool.dialling <- struct{}{}:
+		case <-ctx.Done():
+			return nil, &net.OpError{Op: "dial", Net: network, Err: ctx.Err()}
+		}
+		defer func() { <-turn.pool.dialling }()
+		if turn.isOver.Load() {
+			return nil, errors.New("the request needs no connection any more") // nobody waits for this error
+		}
+	}
+
 	if t.cfg.Dial != nil {
 		return t.cfg.Dial(ctx, network, addr)
 	}
@@ -155,6 +169,15 @@ func (t *transport) retire(p *pool) {
 	p.closeIdle()
 }
 
+// turn is a request's wait for a connection. Net/http continues its dial even if another connection serves the request
+// meanwhile. In a burst such dials would add up, so they run one at a time, and only while they are needed.
+type turn struct {
+	pool   *pool
+	isOver atomic.Bool
+}
+
+type turnKey struct{}
+
 // sendInTurn implements Config.ConnectInTurn. Net/http dials for each request that finds no connection, although one connection of HTTP/2
 // serves many.
 func (t *transport) sendInTurn(p *pool, r *http.Request) (*http.Response, error) {
@@ -168,8 +191,19 @@ func (t *transport) sendInTurn(p *pool, r *http.Request) (*http.Response, error)
 	}
 	connected := sync.OnceFunc(func() { <-p.connecting })
 	defer connected()
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected() }}
-	res, err := t.send(p, r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+
+	own := &turn{pool: p}
+	defer own.isOver.Store(true)
+	trace := &httptrace.ClientTrace{
+		GetConn: func(string) { own.isOver.Store(false) }, // net/http may repeat the request
+		GotConn: func(httptrace.GotConnInfo) {
+			own.isOver.Store(true)
+			connected()
+		},
+	}
+	ctx := context.WithValue(httptrace.WithClientTrace(r.Context(), trace), turnKey{}, own)
+
+	res, err := t.send(p, r.WithContext(ctx))
 	if err == nil && res.ProtoMajor == 1 {
 		t.http1Only.Store(true)
 	}

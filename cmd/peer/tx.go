@@ -312,7 +312,18 @@ func (r *submitResult) incomplete(lines []traffic.Line, err error) error {
 
 // add records the node's verdict on a transaction.
 func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line traffic.Line) {
-	r.Txs = append(r.Txs, submittedTx{ID: t.ID().String(), Status: v.Status, Reason: v.Reason, Code: v.Code, Height: v.Height, Line: line.Number, File: line.File, Result: resultOf(v.Result), index: v.Index})
+	r.Txs = append(r.Txs, submittedTx{
+		ID:     t.ID().String(),
+		Status: v.Status,
+		Reason: v.Reason,
+		Code:   v.Code,
+		Height: v.Height,
+		Line:   line.Number,
+		File:   line.File,
+		Result: resultOf(v.Result),
+		index:  v.Index,
+	})
+
 	switch {
 	case v.Status == api.StatusAccepted, v.Height > 0: // only a submission that has waited gets a height
 		r.Accepted++

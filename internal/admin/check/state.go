@@ -17,6 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/admin/change"
+	"grapevine/internal/client/apiconn"
 	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
 	"grapevine/node"
@@ -108,21 +109,9 @@ func runningListener(dir string) (netip.AddrPort, error) {
 	return netip.ParseAddrPort(strings.TrimSpace(secondLine))
 }
 
-// runningAPI returns the address at which the home's running peer answers, or "".
-func runningAPI(dir string) string {
-	addr, err := runningListener(dir)
-	switch {
-	case err != nil:
-		return ""
-	case addr.Addr().IsUnspecified():
-		return fmt.Sprintf("127.0.0.1:%d", addr.Port())
-	}
-	return addr.String()
-}
-
 // askPeer completes the state with the answers of the running peer.
 func (s *state) askPeer(ctx context.Context, p Peer) {
-	addr := runningAPI(p.Dir)
+	addr := apiconn.AddressOf(p.Dir)
 	switch {
 	case addr == "" && p.API == "":
 		s.lines.add(Skip, "peer", "its status", "it runs without an API", "")

@@ -17,7 +17,7 @@ const (
 	maxBatchBytes = 64 << 10
 )
 
-// outcome is what a submission has made of a transaction.
+// outcome is the result of submitting one transaction: the pool's verdict, and the response to CheckTx.
 type outcome struct {
 	verdict mempool.Verdict
 	check   results.Result // the application's, if it has accepted the transaction

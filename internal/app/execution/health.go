@@ -59,7 +59,7 @@ type state struct {
 
 func (s *state) needsInfo() bool { return s.failure != nil || s.doubted }
 
-// broken returns why the application can take no call now, or nil.
+// broken returns an error if the application has failed or hangs, and so cannot be called.
 func (s *state) broken() error { return cmp.Or(s.failed(), s.hanging()) }
 
 // failed returns why nobody should wait for the application's next blocks, or nil. It is nil for one that is only busy.

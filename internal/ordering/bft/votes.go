@@ -16,8 +16,8 @@ func (c *Core) mayPropose() bool {
 }
 
 // changes returns the senders of the valid RoundChanges for this orderer's round, ascending by the rounds of their
-// certificates. Lower has the first quorum − 1. Any one of the candidates completes a quorum with them, and has the
-// highest certificate of that quorum.
+// certificates. The result lower has the first of them, one fewer than a quorum, and candidates has the rest. Adding
+// any one candidate to lower gives a quorum in which that candidate has the highest certificate.
 func (c *Core) changes() (lower, candidates []int) {
 	var all []int
 	for i := range c.set.Orderers {

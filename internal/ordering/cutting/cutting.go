@@ -84,9 +84,9 @@ func (c *Core) Appended(now time.Time, tip block.Tip, maxLifetime uint64) {
 // Settle returns how long a transaction must have been in the pool before a block may include it. Oldest is the arrival
 // of the oldest one.
 //
-// In a full mesh all peers receive a transaction at about the same time, so that it is zero unless their machines are
-// busy. Then some verify it much later than the orderer, and to repair a block costs them more than the wait. In a
-// large network blocks bring the transactions.
+// In a full mesh all peers receive a transaction at about the same time, so the wait is usually zero. A busy peer,
+// however, verifies it much later than the orderer. That peer would have to fetch the block's missing transactions,
+// which takes longer than this wait. A large network needs no wait, since its blocks carry their transactions.
 func (c *Core) Settle(oldest time.Time, n Network) time.Duration {
 	hasDirectCopies := n.FullMesh && n.Neighbours > 0 && !n.Sliced
 	wasIdle := oldest.Sub(c.lastCut) >= MaxDelay

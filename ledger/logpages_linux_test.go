@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/genesis"
 	"grapevine/internal/test/testkit"
@@ -83,13 +84,19 @@ func TestLargeSmallBlocksCostFewPagesWithAnyReadAhead(t *testing.T) {
 				c.append(l, c.next(10, 60<<10))
 			}
 
+			// For a second after a new file, commits also sync the directory. That writes the file system's journal
+			// once for each tick of the kernel's clock, so the figure would depend on the machine's speed.
+			testkit.NoError(t, os.Chtimes(badgerOf(l).dir, time.Time{}, time.Now().Add(-time.Hour)))
+
 			const blocks = 200
 			before := volume.writtenBytes()
 			for range blocks {
 				c.append(l, c.next(1, 2000))
 			}
 			each := (volume.writtenBytes() - before) / blocks
-			if most := 6 * os.Getpagesize(); each > most {
+
+			// A block costs 3.6 pages, and at least 5.2 if the logs' pages are not written ahead.
+			if most := 9 * os.Getpagesize() / 2; each > most {
 				t.Errorf("a block of 2 kB costs %d KiB at the device, want at most %d", each>>10, most>>10)
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/testnet/events"
 	"grapevine/testnet/outcome"
@@ -27,9 +28,18 @@ func TestLargeWorldsRefuseOverloadAlike(t *testing.T) {
 		s.Link.Up, s.Link.Down = 4e6, 4e6
 		s.Load.TxRate, s.Load.TxSize, s.Load.TxPeers = 250, 8000, []int{2}
 		s.Load.Blocks = 10
+
+		// Whole nodes do not repeat: if routes happen to time out, gossip competes for the link, and the backlog lasts
+		// twice as long. So they only have to finish. A run ends as soon as they have.
+		s.Checks.Reach = seconds(600)
 	})
+	runs := inBothWorlds(t, p)
+	if took := runs[0].End - p.Quiet(); took >= 30*time.Second {
+		t.Errorf("in the event world the backlog lasts %v after the load, want less than 30 s", took)
+	}
+
 	var refused []float64
-	for _, o := range inBothWorlds(t, p) {
+	for _, o := range runs {
 		judge(t, p, o)
 		f := o.Row().Txs
 		t.Logf("%s: %+v", o.World, *f)

@@ -81,7 +81,15 @@ func (w *testNetwork) killLeader() {
 }
 
 // The links need about 40 s for the transactions, which is many times the first time-out.
+//
+// Whole nodes do not repeat, and in a rare run the orderers take much longer. So every run has to finish, and
+// scripts/soak.sh --orderers also bounds the time.
 func TestSoakBFTOnSlowLinks(t *testing.T) {
+	limit := 10 * time.Minute
+	if os.Getenv("GRAPEVINE_SOAK") != "" {
+		limit = 90 * time.Second
+	}
+
 	synctest.Test(t, func(t *testing.T) {
 		o, _ := bftOrderers()
 		w := newNetworkOnLinks(t, 4, 1_000_000, o, func(int, *node.Config) {})
@@ -94,7 +102,7 @@ func TestSoakBFTOnSlowLinks(t *testing.T) {
 		var clients sync.WaitGroup
 		for i, n := range w.nodes {
 			clients.Go(func() {
-				for k := i; k < len(txs) && time.Since(begin) < 90*time.Second; {
+				for k := i; k < len(txs) && time.Since(begin) < limit; {
 					if v, err := n.Submit(t.Context(), txs[k:k+1]); err == nil && v[0].Err == nil {
 						k += len(w.nodes)
 					} else {
@@ -104,7 +112,7 @@ func TestSoakBFTOnSlowLinks(t *testing.T) {
 			})
 		}
 		defer clients.Wait()
-		took := w.waitFor(90*time.Second, "a quorum has all transactions in its ledgers", func() bool {
+		took := w.waitFor(limit, "a quorum has all transactions in its ledgers", func() bool {
 			time.Sleep(time.Second)
 			complete := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node.Node) bool { return committedTxs(t, n) <= len(txs) })
 			return len(complete) >= 3

@@ -56,7 +56,8 @@ Usage: scripts/soak.sh --long
   --orderers    instead of a testnet: 200 times one of four orderers is ended with SIGKILL
                 under load, the leader most often, and comes back, sometimes with its key
                 alone. How long does the next block take? Then 20,000 random schedules of
-                crashes, partitions, thieves and changed orderers, in virtual time
+                crashes, partitions, thieves and changed orderers, in virtual time. Last, how long
+                does BFT take for a burst on links of 1 Mbit/s?
   --schedules N instead of a testnet: N new random schedules (default 100000, some twenty
                 minutes) of the core of Byzantine ordering with 4, 5 and 7 orderers
   --model       instead of a testnet: Spin searches a model of Byzantine ordering with four
@@ -210,6 +211,7 @@ orderers() {
 	GRAPEVINE_SOAK=200 go test -count=1 -v -run '^TestSoakKilledOrderers$' -timeout 2h ./cmd/peer || code=$?
 	go test -count=1 -v ./ordering/raft -schedules 2800 -timeout 2h || code=$?
 	GRAPEVINE_SOAK=1 go test -count=1 -v -run '^TestRaftSurvivesFaults$|^TestKill$' -timeout 1h ./ordering ./ordering/wal || code=$?
+	GRAPEVINE_SOAK=1 go test -count=5 -v -run '^TestSoakBFTOnSlowLinks$' -timeout 1h ./node || code=$?
 	exit "$code"
 }
 

@@ -114,6 +114,11 @@ type Config struct {
 	// AppTrust is the operator's confirmation that App's state at this height belongs to this chain. The node needs it for a state that it has
 	// not executed itself, and that names no block: see app.State.
 	AppTrust uint64
+	// SnapshotInterval turns snapshots of App's state on, and must be equal at all peers: see app.Snapshotter. The node takes one after
+	// the first block of each such period, and restores one if App has no state. It needs Dir. Zero means off.
+	SnapshotInterval time.Duration
+	// AppSnapshot is the hash of a snapshot's manifest that the operator vouches for, in place of the orderers' certificate. Optional.
+	AppSnapshot block.ID
 	// Gateway makes the API serve the part of CometBFT's RPC that docs/gateway.md describes. It needs App and API.
 	Gateway bool
 	// CheckTx returns an error for transactions that the application refuses from Submit and Offer; those of neighbours bypass it. It is

@@ -2,9 +2,14 @@
 //
 //   - abci: both ends of CometBFT's protocol for applications
 //   - backlog: back-pressure from the orderers' applications
+//   - certificate: what orderers sign about outcomes and snapshots
 //   - divergence: the comparison of states between peers
+//   - exchange: the protocol by which peers ask for signed outcomes and snapshots
 //   - execution: feeds the ledger's blocks to the application
 //   - results: stores what it returns
+//   - snapshots: stores snapshots of its state
+//   - statesync: takes snapshots, has them certified, and finds one to restore
+//   - transfer: how chunks pass between a node and its application
 //
 // This package is for contributors, and has no code of its own.
 package app

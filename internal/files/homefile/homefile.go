@@ -21,6 +21,8 @@ const (
 	Ledger      = "ledger"
 	Journal     = "journal"
 	Results     = "results"
+	Snapshots   = "snapshots"
+	Restoring   = "app-restoring"
 	Lock        = "orderer.lock"
 	LockUsed    = Lock + ".used"
 	VoteLog     = "orderer.wal" // of one of several orderers, with BFT or Raft
@@ -62,6 +64,7 @@ var Entries = []Entry{
 	{Name: Config},
 	{Name: Ledger},
 	{Name: Journal},
+	{Name: Snapshots},
 	{Name: Lock},
 	{Name: Evidence},
 	{Name: Neighbours},
@@ -84,6 +87,7 @@ var Entries = []Entry{
 	{RestoredAt, "it belongs to an earlier restore"},
 	{Founders, "the deployment writes it again"},
 	{ABCINotes, "it describes the application, whose state is no part of a backup"},
+	{Restoring, "it describes the application's own files, which are no part of a backup"},
 	{Cookie, "each start writes a new one"},
 }
 

@@ -30,7 +30,7 @@ var layers = []string{
 	"archive dissemination/message internal/app internal/client internal/hooks",
 	"api/codec dissemination/arrival dissemination/txs ledger mempool",
 	"api/apipb app dissemination/deadline internal/home internal/ordering internal/p2p proof web",
-	"p2p/wire",
+	"internal/app/certificate p2p/wire",
 
 	// Formats, validity and files.
 	"chain",

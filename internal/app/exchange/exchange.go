@@ -1,0 +1,83 @@
+// Package exchange is the protocol state/1, by which peers ask each other for signed outcomes and for snapshots.
+//
+// This package is for contributors.
+package exchange
+
+import (
+	"context"
+	"errors"
+
+	"grapevine/block"
+	"grapevine/internal/app/certificate"
+	"grapevine/internal/app/snapshots"
+)
+
+// Peers asks other members. It connects to one that is not a neighbour. Every call is bounded in time and memory, and checks the answer.
+type Peers interface {
+	// Neighbours returns the members that can be asked without a new connection.
+	Neighbours() []block.PublicKey
+	// Outcome returns an orderer's outcome at a height, with its verified signature.
+	Outcome(ctx context.Context, orderer block.PublicKey, height uint64) (certificate.Outcome, block.Signature, error)
+	// Offers returns the snapshots that a member holds, at most MaxOffers.
+	Offers(ctx context.Context, member block.PublicKey) ([]Offer, error)
+	// Manifest returns the manifest with a hash.
+	Manifest(ctx context.Context, member block.PublicKey, hash block.ID) (*certificate.Manifest, error)
+	// Download fetches the missing chunks of a snapshot, and prefers earlier sources. It replaces a source that lies, fails or is slow,
+	// and returns an error if none is left, or if a chunk cannot be stored. It calls progress after each stored chunk.
+	Download(ctx context.Context, s *snapshots.Snapshot, sources []block.PublicKey, progress func()) error
+}
+
+// MaxOffers is the number of snapshots that a peer holds: two certified ones, and a candidate.
+const MaxOffers = 3
+
+// Offer is a member's claim that it holds a snapshot. Nothing in it is verified.
+type Offer struct {
+	Height     uint64
+	Manifest   block.ID
+	Signatures certificate.Signatures
+}
+
+// ErrOldPeer is matched if a member's release does not have this protocol.
+var ErrOldPeer = errors.New("its release is too old")
+
+// Refusal is a member's answer that it cannot give what was asked for.
+type Refusal uint32
+
+// The refusals. Their numbers are part of the protocol.
+const (
+	NotHeld       Refusal = 1 // the member does not have it, and will not get it
+	NotYet        Refusal = 2 // its application has not executed the block
+	NoApplication Refusal = 3
+	Diverged      Refusal = 4
+	NotOrderer    Refusal = 5
+)
+
+func (r Refusal) Error() string {
+	switch r {
+	case NotHeld:
+		return "it does not have that"
+	case NotYet:
+		return "its application has not executed the block yet"
+	case NoApplication:
+		return "it runs no application"
+	case Diverged:
+		return "its application has diverged"
+	case NotOrderer:
+		return "it is not an orderer"
+	}
+	return "it refuses"
+}
+
+// Signer answers requests for outcomes.
+type Signer interface {
+	// SignOutcome does not wait for the application. An error that is no Refusal is sent as NotHeld.
+	SignOutcome(height uint64) (certificate.Outcome, block.Signature, error)
+}
+
+// Holder answers requests for snapshots.
+type Holder interface {
+	// Offers returns at most MaxOffers. An error that is no Refusal is sent as NotHeld.
+	Offers() ([]Offer, error)
+	// Find returns the snapshot whose manifest has a hash, or nil.
+	Find(hash block.ID) *snapshots.Snapshot
+}

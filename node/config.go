@@ -297,6 +297,9 @@ func (c Config) validate() error {
 	if blockTimeout := cmp.Or(c.Cutter.Timeout, ordering.DefaultTimeout); c.RoundTimeout != 0 && c.RoundTimeout <= blockTimeout {
 		return fmt.Errorf("round_timeout %v: want more than block_timeout, %v, so that a leader can finish a block, or 0 for the default", c.RoundTimeout, blockTimeout)
 	}
+	if c.SnapshotInterval != 0 && c.SnapshotInterval < time.Second {
+		return fmt.Errorf("snapshot_interval %v: want at least 1s, or 0 for no snapshots", c.SnapshotInterval)
+	}
 	if err := cmp.Or(CheckTags(c.Tags), api.CheckHosts(c.APIHosts), access.Settings(c.APIAccess).Check()); err != nil {
 		return err
 	}

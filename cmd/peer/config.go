@@ -72,7 +72,7 @@ func (s *settings) loadFile(path string) (stored []setting, err error) {
 }
 
 // writeConfig returns a config.toml that explains every setting. The given settings are keys, and the other
-// settings are comments with their defaults.
+// settings are comments with their defaults. If a setting is given twice, the first counts.
 func writeConfig(table []setting, given []setting) []byte {
 	var b strings.Builder
 	b.WriteString(`# The settings of this peer. Command line flags override GRAPEVINE_… environment

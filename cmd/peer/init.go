@@ -157,7 +157,8 @@ func (in *initialization) run(cmd *cobra.Command, _ []string) error {
 		}
 	}
 	target.AppGenesis = in.network.app.bytes()
-	config := writeConfig(defaultSettings().table(), in.settings.changed(cmd.Flags()))
+	given := append(in.settings.changed(cmd.Flags()), snapshotSetting(newSnapshotInterval))
+	config := writeConfig(defaultSettings().table(), given)
 	if err := target.Create(key, g, config); err != nil {
 		return err
 	}

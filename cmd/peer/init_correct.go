@@ -107,7 +107,8 @@ func (in *initialization) correctedConfig(flags *pflag.FlagSet) (config []byte, 
 		return nil, nil, err
 	}
 	for _, row := range stored {
-		if !flags.Changed(row.flag()) {
+		isPreset := row.key == snapshotIntervalKey && row.value.String() == newSnapshotInterval.String()
+		if !flags.Changed(row.flag()) && !isPreset {
 			kept = append(kept, row.key)
 		}
 	}

@@ -36,6 +36,7 @@ type settings struct {
 	Tags                []string
 	App                 string
 	Gateway             bool
+	SnapshotInterval    time.Duration
 	Alone               bool
 	Catchup             bool
 	Fresh               fresh.Config
@@ -116,6 +117,7 @@ func (s *settings) table() []setting {
 		{"tags", tagsValue{cli.List(&s.Tags), &s.Tags}, "key-value pairs that this peer publishes to all members, such as name=alice,role=gateway; the name appears beside the peer ID"},
 		{"app", abciAddress{cli.Text(&s.App)}, "address of an ABCI application that executes the blocks, tcp://HOST:PORT or unix://PATH; empty for none"},
 		{"gateway", cli.Bool(&s.Gateway), "serve the part of CometBFT's RPC that wallets and command lines use, at the API's address; needs app"},
+		{snapshotIntervalKey, cli.Duration(&s.SnapshotInterval), "period of the application's snapshots, at least 1s; must be the same for all peers; 0s: none; a new home gets 6h"},
 		{"alone", cli.Bool(&s.Alone), "orderer: the network has no other peer; without this setting the orderer signs blocks only after other peers have reported the chain's height"},
 		{"mode", renamedValue{cli.Word(&s.Fresh.Mode, fresh.Modes()...), "preset", fresh.PushPull.String()}, "how new blocks spread: push-pull, push or pull"},
 		{"catchup", cli.Bool(&s.Catchup), "fetch ranges of blocks when this peer is far behind"},

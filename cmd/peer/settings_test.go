@@ -74,6 +74,7 @@ var others = map[string][2]string{
 	"gossip_txs":            {"true", "true"},
 	"block_timeout":         {"1.5s", `"1.5s"`},
 	"round_timeout":         {"2s", `"2s"`},
+	"snapshot_interval":     {"30s", `"30s"`},
 	"block_max_txs":         {"77", "77"},
 	"block_preferred_bytes": {"64KiB", `"64KiB"`},
 	"pool_max_txs":          {"88", "88"},

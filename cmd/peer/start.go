@@ -78,6 +78,7 @@ func startCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&resetLock, "reset-lock", false, "orderer: replace a lost or old lock by one with the chain's tip, after other peers have answered")
 	trust := cmd.Flags().String("trust", "", "follow the branch of the chain with this block, as HEIGHT:ID; a ledger with another branch is renamed")
 	appTrust := cmd.Flags().Uint64("app-trust", 0, "confirm that the application's state at this height belongs to this chain, though this peer has not executed it")
+	appSnapshot := cmd.Flags().String("app-snapshot", "", "vouch for the snapshot whose manifest has this hash, so that it is restored without a certificate")
 	s.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if newChain && resetLock {
@@ -88,6 +89,9 @@ func startCommand() *cobra.Command {
 			return err
 		}
 		if cfg.Trust, err = parseTrust(*trust); err != nil {
+			return err
+		}
+		if cfg.AppSnapshot, err = s.parseAppSnapshot(*appSnapshot); err != nil {
 			return err
 		}
 		r := &startedNode{settings: s, flags: cmd.Flags(), level: new(slog.LevelVar)}
@@ -209,6 +213,7 @@ func (s *settings) nodeConfig() node.Config {
 		RoundTimeout: s.RoundTimeout,
 		PoolMaxTxs:   s.PoolMaxTxs, PoolMaxBytes: s.PoolMaxBytes, PoolMaxPerSender: s.PoolMaxPerSender,
 		Keep: s.Keep, Seed: s.Seed, Tags: s.tags(),
+		SnapshotInterval: s.SnapshotInterval,
 	}
 	if cfg.APIAccess = s.APIAccess; s.APIAccess.Anonymous == autoScope {
 		cfg.APIAccess.Anonymous = ""

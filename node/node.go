@@ -18,6 +18,7 @@ import (
 	"grapevine/dissemination"
 	"grapevine/dissemination/arrival"
 	"grapevine/internal/api/gateway"
+	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/execution"
 	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
@@ -42,9 +43,10 @@ type Node struct {
 	consensus ordering.Consensus // the orderer's part in a consensus of several; nil if Config.Orderer is set
 
 	// The application.
-	app        *execution.Runner // nil: this node has no application
-	comparison *stateComparison  // nil if app is
-	gateway    *gateway.Gateway  // nil: this node has none
+	app        *execution.Runner  // nil: this node has no application
+	comparison *stateComparison   // nil if app is
+	gateway    *gateway.Gateway   // nil: this node has none
+	exchange   *exchange.Exchange // also without an application
 	shares     shares
 	pressure   backPressure
 
@@ -132,6 +134,7 @@ func (n *Node) openParts() error {
 		n.openPool,
 		n.openHost,
 		n.openDriver,
+		func() error { return openExchange(n) },
 		n.openOrderer,
 		n.openGateway,
 		n.addMetrics,

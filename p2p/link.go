@@ -224,6 +224,8 @@ func (l *link) start(ctx context.Context, p promotion) {
 	}
 }
 
+var errNotSpoken = errors.New("the peer does not speak")
+
 // openStream opens a stream for the first of the given protocols that the peer supports. In contrast
 // to libp2p's Host.NewStream, it always uses this link's connection.
 func (l *link) openStream(ctx context.Context, ids ...protocol.ID) (network.Stream, error) {
@@ -243,7 +245,7 @@ func (l *link) openStream(ctx context.Context, ids ...protocol.ID) (network.Stre
 		s.Reset()
 		var unknown msmux.ErrNotSupported[protocol.ID]
 		if errors.As(err, &unknown) {
-			return nil, fmt.Errorf("the peer does not speak %s: is it a node of this software, and of a compatible version?", ids[0])
+			return nil, fmt.Errorf("%w %s: is it a node of this software, and of a compatible version?", errNotSpoken, ids[0])
 		}
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package p2p
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -101,6 +102,24 @@ func (t *linkTable) neighbourLink(p wire.PeerID) *link {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.neighbours[p]
+}
+
+// awaitNeighbour waits until a peer is a neighbour, and returns its link. It returns nil if ctx is done first.
+func (t *linkTable) awaitNeighbour(ctx context.Context, p wire.PeerID) *link {
+	for {
+		t.mu.RLock()
+		l, added := t.neighbours[p], t.neighbourAdded
+		t.mu.RUnlock()
+		if l != nil {
+			return l
+		}
+
+		select {
+		case <-added:
+		case <-ctx.Done():
+			return nil
+		}
+	}
 }
 
 func (t *linkTable) neighbourLinks() []*link {

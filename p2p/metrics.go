@@ -14,6 +14,7 @@ import (
 type metrics struct {
 	bytesOut, bytesIn       [wire.NumLanes]prometheus.Counter
 	messagesOut, messagesIn [wire.NumLanes]prometheus.Counter
+	bytes                   *prometheus.CounterVec // lane, direction
 	drops                   *prometheus.CounterVec // lane, reason
 	offences                *prometheus.CounterVec // offence
 	goodbyes                *prometheus.CounterVec // code, direction
@@ -35,7 +36,7 @@ func newMetrics() *metrics {
 		m.all = append(m.all, v)
 		return v
 	}
-	bytes := vec("bytes_total", "Bytes of the lanes' frames and datagrams.", "lane", "direction")
+	m.bytes = vec("bytes_total", "Bytes of the lanes' frames and datagrams.", "lane", "direction")
 	messages := vec("messages_total", "Messages on the lanes.", "lane", "direction")
 	m.drops = vec("drops_total", "Dropped outgoing messages.", "lane", "reason")
 	m.offences = vec("offences_total", "Offences of peers.", "offence")
@@ -45,8 +46,8 @@ func newMetrics() *metrics {
 	m.pubsub = vec("pubsub_messages_total", "Messages on the transactions' topic, by result.", "event")
 	m.pubsubBytes = vec("pubsub_bytes_total", "Bytes of GossipSub's packets.", "direction")
 	for lane := range wire.NumLanes {
-		m.bytesOut[lane] = bytes.WithLabelValues(lane.String(), "out")
-		m.bytesIn[lane] = bytes.WithLabelValues(lane.String(), "in")
+		m.bytesOut[lane] = m.bytes.WithLabelValues(lane.String(), "out")
+		m.bytesIn[lane] = m.bytes.WithLabelValues(lane.String(), "in")
 		m.messagesOut[lane] = messages.WithLabelValues(lane.String(), "out")
 		m.messagesIn[lane] = messages.WithLabelValues(lane.String(), "in")
 	}

@@ -49,19 +49,11 @@ func (t *topicHost) NewStream(ctx context.Context, p peer.ID, ids ...protocol.ID
 	ctx, cancel := context.WithTimeout(ctx, openWait)
 	defer cancel()
 	id := wire.PeerID(p.String())
-	for {
-		t.table.mu.RLock()
-		l, added := t.table.neighbours[id], t.table.neighbourAdded
-		t.table.mu.RUnlock()
-		if l != nil {
-			return l.openStream(ctx, ids...)
-		}
-		select {
-		case <-added:
-		case <-ctx.Done():
-			return nil, fmt.Errorf("%s is no neighbour", id)
-		}
+	l := t.table.awaitNeighbour(ctx, id)
+	if l == nil {
+		return nil, fmt.Errorf("%s is no neighbour", id)
 	}
+	return l.openStream(ctx, ids...)
 }
 
 // Connect implements host.Host. It always returns an error, since only the membership core decides which peers to

@@ -4,6 +4,7 @@
 //   - backlog: back-pressure from the orderers' applications
 //   - certificate: what orderers sign about outcomes and snapshots
 //   - divergence: the comparison of states between peers
+//   - download: which source is asked for which chunk of a snapshot
 //   - exchange: the protocol by which peers ask for signed outcomes and snapshots
 //   - execution: feeds the ledger's blocks to the application
 //   - results: stores what it returns

@@ -5,6 +5,7 @@
 //   - libp2phost: hosts and their transports
 //   - penalty: the scores of peers, and when they are refused
 //   - reach: who reaches whom, and the messages that ask for it
+//   - request: the streams on which peers ask each other for signed outcomes and snapshots
 //   - upkeep: the back-off of dials, and other rules by which a host keeps up its connections
 //   - visit: connections that only test the way to a peer
 //

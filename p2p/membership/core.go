@@ -196,6 +196,7 @@ func New(now time.Time, cfg Config, seed [32]byte) *Core {
 	c.selection = selector{
 		cfg: &c.cfg, view: &c.view, net: &c.net, rng: c.rng, rotationDue: now.Add(rotateEvery), retryDue: now.Add(retryEvery),
 		wanted: make(map[block.PublicKey]bool), bootstrap: make(map[block.PublicKey]bool), holders: make(map[block.PublicKey]bool),
+		holds: make(map[block.PublicKey]*hold),
 	}
 	c.voters = voters{view: &c.view, net: &c.net}
 	c.history = history{view: &c.view}

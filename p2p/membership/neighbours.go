@@ -34,6 +34,8 @@ type selector struct {
 
 	neededBlock uint64                   // height of the block that FindBlock looks for; zero: none
 	holders     map[block.PublicKey]bool // members that are selected because they have that block
+
+	holds map[block.PublicKey]*hold // see Core.Hold
 }
 
 // selectSoon schedules a new selection of neighbours.
@@ -49,7 +51,8 @@ func (sel *selector) selectSoon(now time.Time) { sel.due = earliest(sel.due, now
 //     bootstrap peers would be neighbours of all peers;
 //   - some tentative members, to verify them;
 //   - from time to time a dead member, since this peer may be the one that was partitioned;
-//   - members that have a block which this peer needs, and which its neighbours have deleted.
+//   - members that have a block which this peer needs, and which its neighbours have deleted;
+//   - members that this peer asks for something.
 func (sel *selector) run(now time.Time) {
 	want := make(map[block.PublicKey]Contact, len(sel.wanted)) // most addresses are still missing: see withKnownAddrs
 	sel.selectFellows(want)
@@ -59,6 +62,7 @@ func (sel *selector) run(now time.Time) {
 	sel.selectSuggested(want)
 	sel.selectDeadToRetry(now, want)
 	sel.selectHolders(want)
+	sel.selectHeld(now, want)
 	for _, k := range without(sel.wanted, want) {
 		delete(sel.wanted, k)
 		sel.net.emit(Release{k})

@@ -5,12 +5,28 @@ package exchange
 
 import (
 	"context"
-	"errors"
+	"log/slog"
 
 	"grapevine/block"
 	"grapevine/internal/app/certificate"
 	"grapevine/internal/app/snapshots"
+	"grapevine/internal/p2p/request"
 )
+
+// Exchange asks other members, and answers them. It implements Peers.
+type Exchange struct {
+	// Signer and Holder must be set before Run. Without one, its requests are answered with NoApplication.
+	Signer Signer
+	Holder Holder
+
+	client
+	log *slog.Logger
+}
+
+// New returns the exchange of a host, in the network with an ID.
+func New(network request.Network, networkID block.ID, log *slog.Logger) *Exchange {
+	return &Exchange{client: client{network: network, networkID: networkID, asking: places{each: maxAsking}}, log: log}
+}
 
 // Peers asks other members. It connects to one that is not a neighbour. Every call is bounded in time and memory, and checks the answer.
 type Peers interface {
@@ -38,7 +54,7 @@ type Offer struct {
 }
 
 // ErrOldPeer is matched if a member's release does not have this protocol.
-var ErrOldPeer = errors.New("its release is too old")
+var ErrOldPeer = request.ErrUnsupported
 
 // Refusal is a member's answer that it cannot give what was asked for.
 type Refusal uint32

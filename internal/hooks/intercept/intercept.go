@@ -8,10 +8,11 @@ import (
 	"context"
 
 	"grapevine/block"
+	"grapevine/internal/p2p/request"
 	"grapevine/p2p/wire"
 )
 
-// Hooks are called by a node, concurrently. Each is optional. Only Incoming may block.
+// Hooks are called by a node, concurrently. Each is optional. Only Incoming and Requests may block.
 type Hooks struct {
 	// Attach is called once, before the other hooks. Send queues a message for a neighbour without calling Outgoing, and publish
 	// gossips one.
@@ -25,6 +26,10 @@ type Hooks struct {
 	Penalty func(peer wire.PeerID, offence, detail string) (waive bool)
 	// Censor reports whether the node keeps a transaction of a neighbour out of its pool. A node's CheckTx sees only those of its clients.
 	Censor func(*block.Tx) bool
+	// Requests runs beside the node until ctx is done, and may send any requests of state/1.
+	Requests func(ctx context.Context, network request.Network)
+	// Answer returns the stream from which the node reads a request of state/1, and to which it writes the answer.
+	Answer func(request.Stream) request.Stream
 }
 
 type key struct{}

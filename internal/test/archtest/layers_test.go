@@ -27,7 +27,8 @@ var layers = []string{
 	// The parts of a peer, and its clients.
 	"api dissemination",
 	"app/appserver client internal/api internal/dissemination ordering p2p",
-	"archive dissemination/message internal/app internal/client internal/hooks",
+	"archive dissemination/message internal/app internal/client",
+	"internal/hooks",
 	"api/codec dissemination/arrival dissemination/txs ledger mempool",
 	"api/apipb app dissemination/deadline internal/home internal/ordering internal/p2p proof web",
 	"internal/app/certificate p2p/wire",
@@ -86,6 +87,7 @@ var exact = map[string]struct{ imports, why string }{
 	"internal/ordering/clearance":     {"", "a core: facts about a home; no disk"},
 	"internal/ordering/cutting":       {"block", "a core: counts, heights and times; no pool, no network"},
 	"internal/app/backlog":            {"", "a core: durations and heights; no application, no network"},
+	"internal/app/download":           {"", "a core: sources, sizes and times; no bytes, no network"},
 	"internal/app/divergence":         {"", "a core: heights and hashes; no application, no network"},
 	"testnet/baseline/fabric":         {"block dissemination/arrival p2p/wire", "a core: Fabric's gossip with IDs and sizes, no bodies, no network, and nothing of our own cores but the names of the ways"},
 

@@ -3,7 +3,7 @@
 //	set KEY VALUE
 //	cas KEY OLD NEW    sets the key only if its value is OLD
 //
-// and a query's data is a key. The state is in memory: after a restart the peer replays the chain.
+// and a query's data is a key. The state is in memory: after a restart the peer rebuilds it.
 package main
 
 import (

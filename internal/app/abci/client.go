@@ -17,7 +17,8 @@ const dialTimeout = 5 * time.Second
 // keepAlive finds a machine that is gone within 15 s, since a session always has an idle connection.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5}
 
-// Client is an application in another process. It implements app.Application and execution.Foreign, and relies on their order of calls.
+// Client is an application in another process. It implements app.Application, execution.Foreign and transfer.Remote, and relies on
+// their order of calls.
 type Client struct {
 	Chain Chain // set before the first call
 
@@ -31,9 +32,13 @@ type Client struct {
 	memo       memo
 	noted      memo // as in the notes, which lag after a failed write
 
+	support         atomic.Int32 // the result of SnapshotSupport
+	defersInitChain bool
+
 	// Of the session:
 	extended    bool // see the package comment
 	initialized bool // InitChain has been answered
+	isEmpty     bool // the last Info has reported height 0
 	listener    listenerID
 	unverified  int // see maxUnverified; execution.Foreign's checks do not overlap
 	// executed is the state after the last FinalizeBlock, and committed that after the last Commit.
@@ -89,14 +94,17 @@ func (c *Client) Info(ctx context.Context, network app.Network) (_ app.State, er
 	if err != nil {
 		return app.State{}, err
 	}
-	state, extended, err := c.info(ctx, network)
+	state, has, err := c.info(ctx, network)
 	if err == nil {
 		err = s.confirm(ctx)
 	}
 	if err != nil {
 		return state, err
 	}
-	if c.extended = extended; extended {
+
+	c.extended = has.extended
+	c.support.Store(int32(has.snapshots))
+	if c.extended {
 		c.checkState.Store(0)
 		return state, nil
 	}
@@ -104,11 +112,12 @@ func (c *Client) Info(ctx context.Context, network app.Network) (_ app.State, er
 	if state, err = c.reconcile(state); err != nil {
 		return state, err
 	}
-	if state.Height == 0 && !c.initialized {
+
+	c.isEmpty = state.Height == 0
+	if !c.defersInitChain {
 		if err := c.initChain(ctx, network); err != nil {
 			return state, err
 		}
-		c.initialized = true
 	}
 	state.Durable = min(max(c.memo.Retained, 1)-1, state.Height)
 	return state, nil
@@ -151,16 +160,16 @@ func (c *Client) connect(ctx context.Context) (s *session, err error) {
 
 func ignore(int, message) error { return nil }
 
-func (c *Client) info(ctx context.Context, network app.Network) (app.State, bool, error) {
+func (c *Client) info(ctx context.Context, network app.Network) (app.State, abilities, error) {
 	var state app.State
-	var extended bool
+	var has abilities
 	if err := c.session.Load().consensus.call(ctx, info, func(_ int, m message) (err error) {
-		state, extended, err = decodeState(m)
+		state, has, err = decodeState(m)
 		return err
 	}, encodeInfo(network)); err != nil {
-		return app.State{}, false, err
+		return app.State{}, abilities{}, err
 	}
-	return state, extended, nil
+	return state, has, nil
 }
 
 // Execute implements app.Application.

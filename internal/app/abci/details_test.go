@@ -123,7 +123,7 @@ func TestEventsAbove100MiBAreSkipped(t *testing.T) {
 
 func TestTooLargeResponseIsNotTakenForAnotherProtocol(t *testing.T) {
 	head := []byte{0x80, 0x80, 0x80, 0x40, 0x22, 0xfb, 0xff, 0xff, 0x3f} // a response to Info of 128 MiB
-	_, err := readResponse(bufio.NewReader(bytes.NewReader(head)), info)
+	_, err := readResponse(bufio.NewReader(bytes.NewReader(head)), info, nil)
 	if !errors.Is(err, errTooLarge) || strings.Contains(err.Error(), "gRPC") {
 		t.Errorf("the error is %v", err)
 	}

@@ -13,11 +13,18 @@
 //	Check             mempool      CheckTx for each transaction; also for Recheck
 //	Query             query        Query
 //
+//	transfer.Remote   connection   requests
+//	ListSnapshots     snapshots    ListSnapshots
+//	LoadChunk         snapshots    LoadSnapshotChunk
+//	Apply             snapshots    OfferSnapshot; ApplySnapshotChunk for each chunk
+//	Snapshot          the view's   ListSnapshots; LoadSnapshotChunk until the last chunk
+//	Restore           consensus    OfferSnapshot; ApplySnapshotChunk until the last chunk
+//
 // Invariants:
 //
 //   - Only Info opens connections, and it confirms by a fourth one, the sentinel, that they lead to the same process. So no request
 //     reaches an application that has restarted before the node knows its height, and a query that breaks its connection interrupts
-//     no block.
+//     no block. The connections for snapshots are opened when they are needed, and confirmed in the same way.
 //   - A caller that gives up leaves its request on the connection. So a client that hangs up ends no connection, and the Info after a
 //     cancelled FinalizeBlock cannot overtake it. Only a query may be overtaken: Info opens another connection for the next ones.
 //   - No process gets FinalizeBlock or Commit twice for a height: see uncommitted.go.
@@ -26,5 +33,6 @@
 //
 // ABCI's transactions have no sender. Client therefore adds the network to Info, in a field that other applications ignore. Serve answers
 // with the same field, and then gets whole signed transactions, and neither InitChain nor ProcessProposal.
-// The extension's fields have the number 1000 in abci.proto.
+// The extension's fields have the number 1000 in abci.proto. An app.Snapshotter's stream has its connection to itself, and closing that
+// cancels it: see streamclient.go and streamserver.go.
 package abci

@@ -182,7 +182,7 @@ func (f *fake) process(hash string, txs []string) (status uint64) {
 
 var network = app.Network{ID: block.ID{9}, Name: "test", Orderers: []block.PublicKey{{1}, {2}}}
 
-func newClient(t *testing.T, dial dialer, home string) *Client {
+func newClient(t testing.TB, dial dialer, home string) *Client {
 	c := &Client{address: "tcp://app:1", dial: dial, notes: notes(filepath.Join(home, "notes"))}
 	t.Cleanup(c.Close)
 	return c

@@ -30,8 +30,21 @@ func (c Chain) skipsByHalves(height uint64) bool {
 	return c.SkipsByHalves != nil && c.SkipsByHalves(height)
 }
 
-// initChain calls InitChain.
+// DeferInitChain implements transfer.Remote.
+func (c *Client) DeferInitChain() { c.defersInitChain = true }
+
+// InitChain implements transfer.Remote.
+func (c *Client) InitChain(ctx context.Context, n app.Network) (err error) {
+	defer c.annotate(&err)
+	return c.initChain(ctx, n)
+}
+
+// initChain calls InitChain if the application needs it.
 func (c *Client) initChain(ctx context.Context, n app.Network) (err error) {
+	if c.extended || !c.isEmpty || c.initialized {
+		return nil
+	}
+
 	var file *appgenesis.File
 	if c.Chain.Genesis != nil {
 		if file, err = c.Chain.Genesis(); err != nil {
@@ -40,6 +53,12 @@ func (c *Client) initChain(ctx context.Context, n app.Network) (err error) {
 	}
 	if file == nil {
 		file = impliedGenesis(n)
+	}
+
+	m := c.memo
+	m.HasGenesis, m.Listener = true, c.listener
+	if err := c.rememberDurably(m); err != nil {
+		return err
 	}
 
 	var extensions uint64
@@ -54,6 +73,7 @@ func (c *Client) initChain(ctx context.Context, n app.Network) (err error) {
 	if extensions > 0 && !c.Chain.skipsByHalves(1) { // older chains have run such applications, and must replay
 		return fmt.Errorf("InitChain sets vote_extensions_enable_height to %d, and Grapevine has no vote extensions: turn them off in the application", extensions)
 	}
+	c.initialized = true
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"grapevine/app"
 	"grapevine/block"
 	"grapevine/internal/app/abci/abcipb"
+	"grapevine/internal/app/transfer"
 )
 
 // method is a call of ABCI, with its field in Request. Its field in Response is the next number.
@@ -32,6 +33,10 @@ var (
 	commit          = newMethod("Commit", abcipb.Kind_COMMIT)
 	processProposal = newMethod("ProcessProposal", abcipb.Kind_PROCESS_PROPOSAL)
 	finalizeBlock   = newMethod("FinalizeBlock", abcipb.Kind_FINALIZE_BLOCK)
+	listSnapshots   = newMethod("ListSnapshots", abcipb.Kind_LIST_SNAPSHOTS)
+	loadChunk       = newMethod("LoadSnapshotChunk", abcipb.Kind_LOAD_SNAPSHOT_CHUNK)
+	offerSnapshot   = newMethod("OfferSnapshot", abcipb.Kind_OFFER_SNAPSHOT)
+	applyChunk      = newMethod("ApplySnapshotChunk", abcipb.Kind_APPLY_SNAPSHOT_CHUNK)
 )
 
 // exception is the field of a Response that reports a failure.
@@ -70,22 +75,28 @@ func decodeInfo(m message) (app.Network, error) {
 }
 
 // encodeState encodes the response to Info, with the extension.
-func encodeState(s app.State) message {
+func encodeState(s app.State, hasSnapshots bool) message {
 	return encode(&abcipb.InfoResponse{
 		Height:    int64(s.Height),
 		AppHash:   present(s.Hash),
-		Extension: &abcipb.InfoResponse_Extension{LastBlockId: s.Block[:], DurableHeight: s.Durable},
+		Extension: &abcipb.InfoResponse_Extension{LastBlockId: s.Block[:], DurableHeight: s.Durable, Snapshots: hasSnapshots},
 	})
 }
 
-// decodeState decodes the response to Info, and reports whether it has the extension.
-func decodeState(m message) (s app.State, extended bool, err error) {
+// abilities is what the response to Info shows of an application.
+type abilities struct {
+	extended  bool
+	snapshots transfer.Support
+}
+
+// decodeState decodes the response to Info.
+func decodeState(m message) (s app.State, _ abilities, err error) {
 	var response abcipb.InfoResponse
 	if err := decode(m, &response); err != nil {
-		return app.State{}, false, err
+		return app.State{}, abilities{}, err
 	}
 	if response.Height < 0 {
-		return app.State{}, false, fmt.Errorf("the last height is %d", response.Height)
+		return app.State{}, abilities{}, fmt.Errorf("the last height is %d", response.Height)
 	}
 
 	s = app.State{
@@ -94,7 +105,13 @@ func decodeState(m message) (s app.State, extended bool, err error) {
 		Durable: response.Extension.GetDurableHeight(),
 	}
 	idSize := copy(s.Block[:], response.Extension.GetLastBlockId())
-	return s, idSize == len(s.Block), nil
+	switch {
+	case idSize != len(s.Block):
+		return s, abilities{snapshots: transfer.OwnHeights}, nil
+	case response.Extension.Snapshots:
+		return s, abilities{extended: true, snapshots: transfer.OnRequest}, nil
+	}
+	return s, abilities{extended: true}, nil
 }
 
 // txBytes returns what an application gets of a transaction.

@@ -45,7 +45,7 @@ func TestRequestsKeepTheirBytes(t *testing.T) {
 func TestResponsesKeepTheNumbersOfTheExtension(t *testing.T) {
 	state := app.State{Height: 7, Hash: []byte("h"), Block: block.ID{1}, Durable: 5}
 	extension := message{}.bytes(1, state.Block[:]).number(2, 5)
-	wantBytes(t, "Info", encodeState(state), message{}.number(4, 7).text(5, "h").bytes(1000, extension))
+	wantBytes(t, "Info", encodeState(state, false), message{}.number(4, 7).text(5, "h").bytes(1000, extension))
 
 	outcome := encodeOutcome(app.Outcome{Results: []app.Result{{Data: make([]byte, app.MaxData+1)}}}, 1)
 	if nested(outcome, 2, 1000).number != 1 {

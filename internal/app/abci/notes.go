@@ -23,6 +23,7 @@ type memo struct {
 	Reported    uint64 // the height in the last answer to Info
 	Failed      uint64 // the block whose Commit has failed in that process; 0: none
 	Listener    listenerID
+	HasGenesis  bool // InitChain was sent to that process
 }
 
 // shortNotes is the size of the notes of release 0.4.0, in bytes.

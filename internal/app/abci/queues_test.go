@@ -28,7 +28,7 @@ func costlyServer(t *testing.T, extended bool) *lockedServer {
 	return newLockedServer(t, map[method]func(message) message{
 		info: func(message) message {
 			if extended {
-				return encodeState(app.State{Height: height, Hash: []byte("0")})
+				return encodeState(app.State{Height: height, Hash: []byte("0")}, false)
 			}
 			return infoOf(height, 0)
 		},

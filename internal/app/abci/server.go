@@ -21,13 +21,17 @@ import (
 // readTimeout ends the context of a query or a unit of checks, as the node does for an application in its own process.
 const readTimeout = 5 * time.Second
 
+var errAnotherNode = errors.New("another node has connected: each peer needs its own application")
+
 // server serves an application to Client.
 type server struct {
-	app app.Application
+	app         app.Application
+	snapshotter app.Snapshotter // the same, or nil
 
 	mu       sync.RWMutex // held during each call of the application, for reading by Check and Query
 	node     net.Conn     // the connection of the last successful Info; nil after an error
 	executed bool         // a block waits for its Commit
+	views    []servedView // those that may not be released yet
 }
 
 // Serve serves an application until ctx is done or the listener fails. It closes the listener, and waits for calls in progress.
@@ -39,6 +43,7 @@ func Serve(ctx context.Context, l net.Listener, a app.Application) error {
 	defer stop()
 	context.AfterFunc(ctx, func() { l.Close() })
 	s := &server{app: a}
+	s.snapshotter, _ = a.(app.Snapshotter)
 	for {
 		socket, err := l.Accept()
 		if err != nil {
@@ -64,6 +69,12 @@ func (s *server) serve(ctx context.Context, socket net.Conn) {
 		if err != nil {
 			return
 		}
+		beginsStream := kind == listSnapshots.request || kind == offerSnapshot.request
+		if beginsStream && s.snapshotter != nil {
+			s.serveStream(ctx, &stream{socket: socket, r: r, w: w}, frame{kind, request})
+			return
+		}
+
 		var response message
 		switch kind {
 		case flush.request:
@@ -77,8 +88,7 @@ func (s *server) serve(ctx context.Context, socket net.Conn) {
 			response, err = s.advance(ctx, socket, kind, request)
 		}
 		if err != nil {
-			w.Write(appendFrame(nil, exception, encode(&abcipb.Exception{Error: err.Error()})))
-			w.Flush()
+			sendException(w, err)
 			return
 		}
 		w.Write(appendFrame(w.AvailableBuffer(), method{request: kind}.response(), response)) // Flush returns its error
@@ -86,6 +96,12 @@ func (s *server) serve(ctx context.Context, socket net.Conn) {
 			return
 		}
 	}
+}
+
+// sendException reports a failure on a connection that is about to be closed.
+func sendException(w *bufio.Writer, failure error) {
+	w.Write(appendFrame(nil, exception, encode(&abcipb.Exception{Error: failure.Error()})))
+	w.Flush()
 }
 
 // recoverAs turns a panic of the application into an error. The node gets only its text, so the stack goes to the standard error.
@@ -156,7 +172,7 @@ func (s *server) advance(ctx context.Context, from net.Conn, kind protowire.Numb
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if kind != info.request && from != s.node {
-		return nil, errors.New("another node has connected: each peer needs its own application")
+		return nil, errAnotherNode
 	}
 	defer func() {
 		if err != nil && from == s.node {
@@ -172,7 +188,7 @@ func (s *server) advance(ctx context.Context, from net.Conn, kind protowire.Numb
 		}
 		s.node, s.executed = from, false
 		state, err := s.app.Info(ctx, network)
-		return encodeState(state), err
+		return encodeState(state, s.snapshotter != nil), err
 	case kind == finalizeBlock.request && !s.executed:
 		b, err := decodeBlock(request)
 		if err != nil {

@@ -67,7 +67,7 @@ func serveMirror(t *testing.T) (*mirror, dialer) {
 	return m, serve(t, m)
 }
 
-func serve(t *testing.T, a app.Application) dialer {
+func serve(t testing.TB, a app.Application) dialer {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func TestServedPanicFailsOnlyItsCall(t *testing.T) {
 func TestEmptyDataStaysPresent(t *testing.T) {
 	answer, _ := decodeAnswer(encodeAnswer(app.Result{}))
 	check, _ := decodeTxResult(encodeCheckResult(app.Result{}), new(0))
-	state, _, _ := decodeState(encodeState(app.State{}))
+	state, _, _ := decodeState(encodeState(app.State{}, false))
 	if answer.Data == nil || check.Data == nil || state.Hash == nil {
 		t.Errorf("the answer, the check and the state have %#v, %#v and %#v", answer.Data, check.Data, state.Hash)
 	}

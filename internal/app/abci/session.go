@@ -31,10 +31,13 @@ type session struct {
 	answered bool // the sentinel has been answered, so it is not merely in the queue of a listener or of a proxy
 	// abandoned are earlier query connections, whose last query has timed out. They stay open, since its answer shows that it has ended.
 	abandoned []*connection
+	// snapshots carries the snapshot calls of an application without the extension. It is nil before the first.
+	snapshots *connection
 
 	ctx     context.Context // ends with the session
 	end     context.CancelCauseFunc
 	running sync.WaitGroup
+	opening sync.Mutex // keeps openExtra from adding to running while wait runs
 }
 
 // dialer opens a connection to the application.
@@ -90,6 +93,26 @@ func (s *session) open(socket net.Conn, isSentinel bool) *connection {
 	return c
 }
 
+// openExtra opens one more connection to the session's process. Unlike connect, it may overlap other calls.
+func (s *session) openExtra(ctx context.Context, dial dialer) (*connection, error) {
+	socket, err := dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.sentinel.call(ctx, flush, ignore); err != nil { // the socket may lead to a later process
+		socket.Close()
+		return nil, err
+	}
+
+	s.opening.Lock()
+	defer s.opening.Unlock()
+	if s.ctx.Err() != nil {
+		socket.Close()
+		return nil, context.Cause(s.ctx)
+	}
+	return s.open(socket, false), nil
+}
+
 // unanswered returns the number of abandoned queries that may still run. It closes the connections of the others.
 func (s *session) unanswered() int {
 	s.abandoned = slices.DeleteFunc(s.abandoned, func(c *connection) bool {
@@ -113,12 +136,19 @@ func (s *session) processEnded() bool {
 	if !s.answered || !errors.Is(context.Cause(s.ctx), errClosedByApp) {
 		return false
 	}
-	s.running.Wait() // only one system call learns of a reset: if that is a write, the read sees an ordinary end
+	s.wait() // only one system call learns of a reset: if that is a write, the read sees an ordinary end
 	return !s.sentinel.wasReset.Load() || s.isLocal()
 }
 
 func (s *session) close() {
 	s.end(net.ErrClosed)
+	s.wait()
+}
+
+// wait waits for the goroutines of a session that has ended.
+func (s *session) wait() {
+	s.opening.Lock()
+	defer s.opening.Unlock()
 	s.running.Wait()
 }
 
@@ -155,6 +185,7 @@ type call struct {
 	method method
 	frames []byte
 	count  int
+	buffer []byte                              // optional memory for the response
 	ctx    context.Context                     // of the caller; once it is done, the call is not written
 	decode func(i int, response message) error // called by the reader, also after the caller has given up
 	done   chan struct{}                       // closed when all responses are decoded
@@ -175,10 +206,16 @@ func (e callError) CausedByRequest() bool { return e.wasNext && !isSilent(e.erro
 // call sends requests, and passes each response to decode. Any failure but the end of ctx ends the connection. After an error, decode
 // may still be running.
 func (c *connection) call(ctx context.Context, m method, decode func(i int, response message) error, requests ...message) error {
-	next := &call{ctx: ctx, method: m, count: len(requests), decode: decode, done: make(chan struct{})}
+	next := &call{method: m, count: len(requests), decode: decode}
 	for _, r := range requests {
 		next.frames = appendFrame(next.frames, m.request, r)
 	}
+	return c.send(ctx, next)
+}
+
+// send is like call for requests that are framed already.
+func (c *connection) send(ctx context.Context, next *call) error {
+	next.ctx, next.done = ctx, make(chan struct{})
 	next.frames = appendFrame(next.frames, flush.request, nil)
 	failed := func(err error) error { return callError{err, next.number.Load() == c.answered.Load()+1} }
 	for send := c.calls; ; {
@@ -188,7 +225,7 @@ func (c *connection) call(ctx context.Context, m method, decode func(i int, resp
 		case <-next.done:
 			return nil
 		case <-ctx.Done():
-			return failed(fmt.Errorf("no answer to %s: %w", m.name, context.Cause(ctx)))
+			return failed(fmt.Errorf("no answer to %s: %w", next.method.name, context.Cause(ctx)))
 		case <-c.ctx.Done():
 			select {
 			case <-next.done: // the application has answered, and then closed the connection
@@ -249,10 +286,13 @@ func (c *connection) read() error {
 
 const wrongProtocol = "it must speak ABCI 2.0 (CometBFT v0.38 or later) over a socket, not gRPC"
 
+// errException is matched if the application has answered with an exception.
+var errException = errors.New("it failed")
+
 // receive reads the call's responses.
 func (c *call) receive(r *bufio.Reader) error {
 	for i := range c.count {
-		response, err := readResponse(r, c.method)
+		response, err := readResponse(r, c.method, c.buffer)
 		if err == nil {
 			err = c.decode(i, response)
 		}
@@ -260,12 +300,12 @@ func (c *call) receive(r *bufio.Reader) error {
 			return err
 		}
 	}
-	_, err := readResponse(r, flush)
+	_, err := readResponse(r, flush, nil)
 	return err
 }
 
-func readResponse(r *bufio.Reader, m method) (message, error) {
-	kind, body, err := readFrame(r)
+func readResponse(r *bufio.Reader, m method, buffer []byte) (message, error) {
+	kind, body, err := readFrameInto(r, buffer)
 	switch {
 	case isLost(err) || isSilent(err) || errors.Is(err, net.ErrClosed) || errors.Is(err, errTooLarge):
 		return nil, err
@@ -274,7 +314,7 @@ func readResponse(r *bufio.Reader, m method) (message, error) {
 	case kind == exception:
 		var failure abcipb.Exception
 		_ = decode(body, &failure) // the call has failed, with or without a text
-		return nil, fmt.Errorf("it failed with %.*q", maxException, failure.Error)
+		return nil, fmt.Errorf("%w with %.*q", errException, maxException, failure.Error)
 	case kind != m.response():
 		return nil, fmt.Errorf("a response of type %d instead of %d: %s", kind, m.response(), wrongProtocol)
 	}

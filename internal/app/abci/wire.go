@@ -47,6 +47,11 @@ func appendFrame(to []byte, kind protowire.Number, body message) []byte {
 
 // readFrame reads a Request or Response, and returns its one field.
 func readFrame(r *bufio.Reader) (kind protowire.Number, body message, err error) {
+	return readFrameInto(r, nil)
+}
+
+// readFrameInto is like readFrame, but uses a buffer's memory if the frame fits.
+func readFrameInto(r *bufio.Reader, buffer []byte) (kind protowire.Number, body message, err error) {
 	size, err := binary.ReadUvarint(r)
 	if err != nil {
 		return 0, nil, err
@@ -59,6 +64,9 @@ func readFrame(r *bufio.Reader) (kind protowire.Number, body message, err error)
 	case size > maxMessage:
 		a := abridger{r: r, room: maxMessage, stored: app.MaxBlockResults}
 		frame, err = a.read(int(size), abridgedResponse)
+	case size <= uint64(cap(buffer)):
+		frame = buffer[:size]
+		_, err = io.ReadFull(r, frame)
 	default:
 		frame, err = readBytes(r, int(size))
 	}

@@ -99,7 +99,7 @@ var exact = map[string]struct{ imports, why string }{
 	"client":                   {"api/apipb app block block/sig internal/client/apicall internal/client/apiconn internal/client/failover internal/text/refusal", "an application's client links neither the store nor the network"},
 	"client/proofs":            {"block chain client genesis internal/client/failover internal/client/proven proof", "only who needs proofs links the chain's rules"},
 	"internal/app/results":     {"app block durable internal/files/diskwatch internal/text/errkind", "it keeps what an application has returned, and calls none"},
-	"internal/app/abci":        {"app block durable internal/app/abci/abcipb internal/app/results internal/files/diskwatch internal/home/appgenesis", "both ends of the socket know the interface and the limits of results, and nothing else of the node"},
+	"internal/app/abci":        {"app block durable internal/app/abci/abcipb internal/app/certificate internal/app/results internal/app/transfer internal/files/diskwatch internal/home/appgenesis", "both ends of the socket know the interface and the limits of results and snapshots, and nothing else of the node"},
 	"app/appserver":            {"app internal/app/abci", "an application's own process links neither ledger nor network"},
 	"examples/kvstore":         {"app app/appserver block", "an example imports what a user's module can"},
 }

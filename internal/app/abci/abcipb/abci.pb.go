@@ -32,16 +32,20 @@ const (
 type Kind int32
 
 const (
-	Kind_UNKNOWN          Kind = 0
-	Kind_EXCEPTION        Kind = 1 // in Response
-	Kind_FLUSH            Kind = 2
-	Kind_INFO             Kind = 3
-	Kind_INIT_CHAIN       Kind = 5
-	Kind_QUERY            Kind = 6
-	Kind_CHECK_TX         Kind = 8
-	Kind_COMMIT           Kind = 11
-	Kind_PROCESS_PROPOSAL Kind = 17
-	Kind_FINALIZE_BLOCK   Kind = 20
+	Kind_UNKNOWN              Kind = 0
+	Kind_EXCEPTION            Kind = 1 // in Response
+	Kind_FLUSH                Kind = 2
+	Kind_INFO                 Kind = 3
+	Kind_INIT_CHAIN           Kind = 5
+	Kind_QUERY                Kind = 6
+	Kind_CHECK_TX             Kind = 8
+	Kind_COMMIT               Kind = 11
+	Kind_LIST_SNAPSHOTS       Kind = 12
+	Kind_OFFER_SNAPSHOT       Kind = 13
+	Kind_LOAD_SNAPSHOT_CHUNK  Kind = 14
+	Kind_APPLY_SNAPSHOT_CHUNK Kind = 15
+	Kind_PROCESS_PROPOSAL     Kind = 17
+	Kind_FINALIZE_BLOCK       Kind = 20
 )
 
 // Enum value maps for Kind.
@@ -55,20 +59,28 @@ var (
 		6:  "QUERY",
 		8:  "CHECK_TX",
 		11: "COMMIT",
+		12: "LIST_SNAPSHOTS",
+		13: "OFFER_SNAPSHOT",
+		14: "LOAD_SNAPSHOT_CHUNK",
+		15: "APPLY_SNAPSHOT_CHUNK",
 		17: "PROCESS_PROPOSAL",
 		20: "FINALIZE_BLOCK",
 	}
 	Kind_value = map[string]int32{
-		"UNKNOWN":          0,
-		"EXCEPTION":        1,
-		"FLUSH":            2,
-		"INFO":             3,
-		"INIT_CHAIN":       5,
-		"QUERY":            6,
-		"CHECK_TX":         8,
-		"COMMIT":           11,
-		"PROCESS_PROPOSAL": 17,
-		"FINALIZE_BLOCK":   20,
+		"UNKNOWN":              0,
+		"EXCEPTION":            1,
+		"FLUSH":                2,
+		"INFO":                 3,
+		"INIT_CHAIN":           5,
+		"QUERY":                6,
+		"CHECK_TX":             8,
+		"COMMIT":               11,
+		"LIST_SNAPSHOTS":       12,
+		"OFFER_SNAPSHOT":       13,
+		"LOAD_SNAPSHOT_CHUNK":  14,
+		"APPLY_SNAPSHOT_CHUNK": 15,
+		"PROCESS_PROPOSAL":     17,
+		"FINALIZE_BLOCK":       20,
 	}
 )
 
@@ -146,6 +158,122 @@ func (x ProcessProposalResponse_Status) Number() protoreflect.EnumNumber {
 // Deprecated: Use ProcessProposalResponse_Status.Descriptor instead.
 func (ProcessProposalResponse_Status) EnumDescriptor() ([]byte, []int) {
 	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{13, 0}
+}
+
+type OfferSnapshotResponse_Result int32
+
+const (
+	OfferSnapshotResponse_UNKNOWN       OfferSnapshotResponse_Result = 0
+	OfferSnapshotResponse_ACCEPT        OfferSnapshotResponse_Result = 1
+	OfferSnapshotResponse_ABORT         OfferSnapshotResponse_Result = 2
+	OfferSnapshotResponse_REJECT        OfferSnapshotResponse_Result = 3
+	OfferSnapshotResponse_REJECT_FORMAT OfferSnapshotResponse_Result = 4
+	OfferSnapshotResponse_REJECT_SENDER OfferSnapshotResponse_Result = 5
+)
+
+// Enum value maps for OfferSnapshotResponse_Result.
+var (
+	OfferSnapshotResponse_Result_name = map[int32]string{
+		0: "UNKNOWN",
+		1: "ACCEPT",
+		2: "ABORT",
+		3: "REJECT",
+		4: "REJECT_FORMAT",
+		5: "REJECT_SENDER",
+	}
+	OfferSnapshotResponse_Result_value = map[string]int32{
+		"UNKNOWN":       0,
+		"ACCEPT":        1,
+		"ABORT":         2,
+		"REJECT":        3,
+		"REJECT_FORMAT": 4,
+		"REJECT_SENDER": 5,
+	}
+)
+
+func (x OfferSnapshotResponse_Result) Enum() *OfferSnapshotResponse_Result {
+	p := new(OfferSnapshotResponse_Result)
+	*p = x
+	return p
+}
+
+func (x OfferSnapshotResponse_Result) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (OfferSnapshotResponse_Result) Descriptor() protoreflect.EnumDescriptor {
+	return file_internal_app_abci_abcipb_abci_proto_enumTypes[2].Descriptor()
+}
+
+func (OfferSnapshotResponse_Result) Type() protoreflect.EnumType {
+	return &file_internal_app_abci_abcipb_abci_proto_enumTypes[2]
+}
+
+func (x OfferSnapshotResponse_Result) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use OfferSnapshotResponse_Result.Descriptor instead.
+func (OfferSnapshotResponse_Result) EnumDescriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{22, 0}
+}
+
+type ApplySnapshotChunkResponse_Result int32
+
+const (
+	ApplySnapshotChunkResponse_UNKNOWN         ApplySnapshotChunkResponse_Result = 0
+	ApplySnapshotChunkResponse_ACCEPT          ApplySnapshotChunkResponse_Result = 1
+	ApplySnapshotChunkResponse_ABORT           ApplySnapshotChunkResponse_Result = 2
+	ApplySnapshotChunkResponse_RETRY           ApplySnapshotChunkResponse_Result = 3
+	ApplySnapshotChunkResponse_RETRY_SNAPSHOT  ApplySnapshotChunkResponse_Result = 4
+	ApplySnapshotChunkResponse_REJECT_SNAPSHOT ApplySnapshotChunkResponse_Result = 5
+)
+
+// Enum value maps for ApplySnapshotChunkResponse_Result.
+var (
+	ApplySnapshotChunkResponse_Result_name = map[int32]string{
+		0: "UNKNOWN",
+		1: "ACCEPT",
+		2: "ABORT",
+		3: "RETRY",
+		4: "RETRY_SNAPSHOT",
+		5: "REJECT_SNAPSHOT",
+	}
+	ApplySnapshotChunkResponse_Result_value = map[string]int32{
+		"UNKNOWN":         0,
+		"ACCEPT":          1,
+		"ABORT":           2,
+		"RETRY":           3,
+		"RETRY_SNAPSHOT":  4,
+		"REJECT_SNAPSHOT": 5,
+	}
+)
+
+func (x ApplySnapshotChunkResponse_Result) Enum() *ApplySnapshotChunkResponse_Result {
+	p := new(ApplySnapshotChunkResponse_Result)
+	*p = x
+	return p
+}
+
+func (x ApplySnapshotChunkResponse_Result) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ApplySnapshotChunkResponse_Result) Descriptor() protoreflect.EnumDescriptor {
+	return file_internal_app_abci_abcipb_abci_proto_enumTypes[3].Descriptor()
+}
+
+func (ApplySnapshotChunkResponse_Result) Type() protoreflect.EnumType {
+	return &file_internal_app_abci_abcipb_abci_proto_enumTypes[3]
+}
+
+func (x ApplySnapshotChunkResponse_Result) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ApplySnapshotChunkResponse_Result.Descriptor instead.
+func (ApplySnapshotChunkResponse_Result) EnumDescriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{24, 0}
 }
 
 // Exception replaces the response to a request that has failed.
@@ -1242,6 +1370,490 @@ func (x *CommitResponse) GetRetainHeight() int64 {
 	return 0
 }
 
+type Snapshot struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Height        uint64                 `protobuf:"varint,1,opt,name=height" json:"height,omitempty"`
+	Format        uint32                 `protobuf:"varint,2,opt,name=format" json:"format,omitempty"`
+	Chunks        uint32                 `protobuf:"varint,3,opt,name=chunks" json:"chunks,omitempty"`
+	Hash          []byte                 `protobuf:"bytes,4,opt,name=hash" json:"hash,omitempty"`
+	Metadata      []byte                 `protobuf:"bytes,5,opt,name=metadata" json:"metadata,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Snapshot) Reset() {
+	*x = Snapshot{}
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Snapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Snapshot) ProtoMessage() {}
+
+func (x *Snapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
+func (*Snapshot) Descriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Snapshot) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *Snapshot) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Snapshot) GetChunks() uint32 {
+	if x != nil {
+		return x.Chunks
+	}
+	return 0
+}
+
+func (x *Snapshot) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
+func (x *Snapshot) GetMetadata() []byte {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
+}
+
+type ListSnapshotsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Capture       bool                   `protobuf:"varint,1000,opt,name=capture" json:"capture,omitempty"` // asks for a view of the committed state, which belongs to this connection
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSnapshotsRequest) Reset() {
+	*x = ListSnapshotsRequest{}
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSnapshotsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSnapshotsRequest) ProtoMessage() {}
+
+func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
+func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ListSnapshotsRequest) GetCapture() bool {
+	if x != nil {
+		return x.Capture
+	}
+	return false
+}
+
+type ListSnapshotsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Snapshots     []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots" json:"snapshots,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSnapshotsResponse) Reset() {
+	*x = ListSnapshotsResponse{}
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSnapshotsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSnapshotsResponse) ProtoMessage() {}
+
+func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
+func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
+	if x != nil {
+		return x.Snapshots
+	}
+	return nil
+}
+
+type LoadSnapshotChunkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Height        uint64                 `protobuf:"varint,1,opt,name=height" json:"height,omitempty"`
+	Format        uint32                 `protobuf:"varint,2,opt,name=format" json:"format,omitempty"`
+	Index         uint32                 `protobuf:"varint,3,opt,name=index" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoadSnapshotChunkRequest) Reset() {
+	*x = LoadSnapshotChunkRequest{}
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoadSnapshotChunkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoadSnapshotChunkRequest) ProtoMessage() {}
+
+func (x *LoadSnapshotChunkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoadSnapshotChunkRequest.ProtoReflect.Descriptor instead.
+func (*LoadSnapshotChunkRequest) Descriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *LoadSnapshotChunkRequest) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *LoadSnapshotChunkRequest) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *LoadSnapshotChunkRequest) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+type LoadSnapshotChunkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Chunk         []byte                 `protobuf:"bytes,1,opt,name=chunk" json:"chunk,omitempty"`
+	Last          bool                   `protobuf:"varint,1000,opt,name=last" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoadSnapshotChunkResponse) Reset() {
+	*x = LoadSnapshotChunkResponse{}
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoadSnapshotChunkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoadSnapshotChunkResponse) ProtoMessage() {}
+
+func (x *LoadSnapshotChunkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoadSnapshotChunkResponse.ProtoReflect.Descriptor instead.
+func (*LoadSnapshotChunkResponse) Descriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *LoadSnapshotChunkResponse) GetChunk() []byte {
+	if x != nil {
+		return x.Chunk
+	}
+	return nil
+}
+
+func (x *LoadSnapshotChunkResponse) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+type OfferSnapshotRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot      *Snapshot              `protobuf:"bytes,1,opt,name=snapshot" json:"snapshot,omitempty"`
+	AppHash       []byte                 `protobuf:"bytes,2,opt,name=app_hash,json=appHash" json:"app_hash,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OfferSnapshotRequest) Reset() {
+	*x = OfferSnapshotRequest{}
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OfferSnapshotRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OfferSnapshotRequest) ProtoMessage() {}
+
+func (x *OfferSnapshotRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OfferSnapshotRequest.ProtoReflect.Descriptor instead.
+func (*OfferSnapshotRequest) Descriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *OfferSnapshotRequest) GetSnapshot() *Snapshot {
+	if x != nil {
+		return x.Snapshot
+	}
+	return nil
+}
+
+func (x *OfferSnapshotRequest) GetAppHash() []byte {
+	if x != nil {
+		return x.AppHash
+	}
+	return nil
+}
+
+type OfferSnapshotResponse struct {
+	state         protoimpl.MessageState       `protogen:"open.v1"`
+	Result        OfferSnapshotResponse_Result `protobuf:"varint,1,opt,name=result,enum=grapevine.abci.v1.OfferSnapshotResponse_Result" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OfferSnapshotResponse) Reset() {
+	*x = OfferSnapshotResponse{}
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OfferSnapshotResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OfferSnapshotResponse) ProtoMessage() {}
+
+func (x *OfferSnapshotResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OfferSnapshotResponse.ProtoReflect.Descriptor instead.
+func (*OfferSnapshotResponse) Descriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *OfferSnapshotResponse) GetResult() OfferSnapshotResponse_Result {
+	if x != nil {
+		return x.Result
+	}
+	return OfferSnapshotResponse_UNKNOWN
+}
+
+type ApplySnapshotChunkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint32                 `protobuf:"varint,1,opt,name=index" json:"index,omitempty"`
+	Chunk         []byte                 `protobuf:"bytes,2,opt,name=chunk" json:"chunk,omitempty"`
+	Last          bool                   `protobuf:"varint,1000,opt,name=last" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ApplySnapshotChunkRequest) Reset() {
+	*x = ApplySnapshotChunkRequest{}
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ApplySnapshotChunkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ApplySnapshotChunkRequest) ProtoMessage() {}
+
+func (x *ApplySnapshotChunkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ApplySnapshotChunkRequest.ProtoReflect.Descriptor instead.
+func (*ApplySnapshotChunkRequest) Descriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ApplySnapshotChunkRequest) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ApplySnapshotChunkRequest) GetChunk() []byte {
+	if x != nil {
+		return x.Chunk
+	}
+	return nil
+}
+
+func (x *ApplySnapshotChunkRequest) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+type ApplySnapshotChunkResponse struct {
+	state         protoimpl.MessageState            `protogen:"open.v1"`
+	Result        ApplySnapshotChunkResponse_Result `protobuf:"varint,1,opt,name=result,enum=grapevine.abci.v1.ApplySnapshotChunkResponse_Result" json:"result,omitempty"`
+	RefetchChunks []uint32                          `protobuf:"varint,2,rep,packed,name=refetch_chunks,json=refetchChunks" json:"refetch_chunks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ApplySnapshotChunkResponse) Reset() {
+	*x = ApplySnapshotChunkResponse{}
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ApplySnapshotChunkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ApplySnapshotChunkResponse) ProtoMessage() {}
+
+func (x *ApplySnapshotChunkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ApplySnapshotChunkResponse.ProtoReflect.Descriptor instead.
+func (*ApplySnapshotChunkResponse) Descriptor() ([]byte, []int) {
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ApplySnapshotChunkResponse) GetResult() ApplySnapshotChunkResponse_Result {
+	if x != nil {
+		return x.Result
+	}
+	return ApplySnapshotChunkResponse_UNKNOWN
+}
+
+func (x *ApplySnapshotChunkResponse) GetRefetchChunks() []uint32 {
+	if x != nil {
+		return x.RefetchChunks
+	}
+	return nil
+}
+
 type Event struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          string                 `protobuf:"bytes,1,opt,name=type" json:"type,omitempty"`
@@ -1252,7 +1864,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[16]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1264,7 +1876,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[16]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1277,7 +1889,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{16}
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Event) GetType() string {
@@ -1303,7 +1915,7 @@ type Proof struct {
 
 func (x *Proof) Reset() {
 	*x = Proof{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[17]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1315,7 +1927,7 @@ func (x *Proof) String() string {
 func (*Proof) ProtoMessage() {}
 
 func (x *Proof) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[17]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1328,7 +1940,7 @@ func (x *Proof) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proof.ProtoReflect.Descriptor instead.
 func (*Proof) Descriptor() ([]byte, []int) {
-	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{17}
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Proof) GetOps() []*Proof_Op {
@@ -1358,7 +1970,7 @@ type Details struct {
 
 func (x *Details) Reset() {
 	*x = Details{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[18]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1982,7 @@ func (x *Details) String() string {
 func (*Details) ProtoMessage() {}
 
 func (x *Details) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[18]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1995,7 @@ func (x *Details) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Details.ProtoReflect.Descriptor instead.
 func (*Details) Descriptor() ([]byte, []int) {
-	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{18}
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Details) GetInfo() string {
@@ -1467,7 +2079,7 @@ type InfoRequest_Network struct {
 
 func (x *InfoRequest_Network) Reset() {
 	*x = InfoRequest_Network{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[19]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +2091,7 @@ func (x *InfoRequest_Network) String() string {
 func (*InfoRequest_Network) ProtoMessage() {}
 
 func (x *InfoRequest_Network) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[19]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1520,13 +2132,14 @@ type InfoResponse_Extension struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LastBlockId   []byte                 `protobuf:"bytes,1,opt,name=last_block_id,json=lastBlockId" json:"last_block_id,omitempty"`
 	DurableHeight uint64                 `protobuf:"varint,2,opt,name=durable_height,json=durableHeight" json:"durable_height,omitempty"`
+	Snapshots     bool                   `protobuf:"varint,3,opt,name=snapshots" json:"snapshots,omitempty"` // the application captures and restores streams
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InfoResponse_Extension) Reset() {
 	*x = InfoResponse_Extension{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[20]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +2151,7 @@ func (x *InfoResponse_Extension) String() string {
 func (*InfoResponse_Extension) ProtoMessage() {}
 
 func (x *InfoResponse_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[20]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,6 +2181,13 @@ func (x *InfoResponse_Extension) GetDurableHeight() uint64 {
 	return 0
 }
 
+func (x *InfoResponse_Extension) GetSnapshots() bool {
+	if x != nil {
+		return x.Snapshots
+	}
+	return false
+}
+
 type ConsensusParams_Block struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	MaxBytes      int64                  `protobuf:"varint,1,opt,name=max_bytes,json=maxBytes" json:"max_bytes,omitempty"`
@@ -1578,7 +2198,7 @@ type ConsensusParams_Block struct {
 
 func (x *ConsensusParams_Block) Reset() {
 	*x = ConsensusParams_Block{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[21]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +2210,7 @@ func (x *ConsensusParams_Block) String() string {
 func (*ConsensusParams_Block) ProtoMessage() {}
 
 func (x *ConsensusParams_Block) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[21]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1631,7 +2251,7 @@ type ConsensusParams_Evidence struct {
 
 func (x *ConsensusParams_Evidence) Reset() {
 	*x = ConsensusParams_Evidence{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[22]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +2263,7 @@ func (x *ConsensusParams_Evidence) String() string {
 func (*ConsensusParams_Evidence) ProtoMessage() {}
 
 func (x *ConsensusParams_Evidence) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[22]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1689,7 +2309,7 @@ type ConsensusParams_Validators struct {
 
 func (x *ConsensusParams_Validators) Reset() {
 	*x = ConsensusParams_Validators{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[23]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +2321,7 @@ func (x *ConsensusParams_Validators) String() string {
 func (*ConsensusParams_Validators) ProtoMessage() {}
 
 func (x *ConsensusParams_Validators) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[23]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +2353,7 @@ type ConsensusParams_Version struct {
 
 func (x *ConsensusParams_Version) Reset() {
 	*x = ConsensusParams_Version{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[24]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +2365,7 @@ func (x *ConsensusParams_Version) String() string {
 func (*ConsensusParams_Version) ProtoMessage() {}
 
 func (x *ConsensusParams_Version) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[24]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1777,7 +2397,7 @@ type ConsensusParams_ABCI struct {
 
 func (x *ConsensusParams_ABCI) Reset() {
 	*x = ConsensusParams_ABCI{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[25]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1789,7 +2409,7 @@ func (x *ConsensusParams_ABCI) String() string {
 func (*ConsensusParams_ABCI) ProtoMessage() {}
 
 func (x *ConsensusParams_ABCI) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[25]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +2441,7 @@ type ConsensusParams_Authority struct {
 
 func (x *ConsensusParams_Authority) Reset() {
 	*x = ConsensusParams_Authority{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[26]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1833,7 +2453,7 @@ func (x *ConsensusParams_Authority) String() string {
 func (*ConsensusParams_Authority) ProtoMessage() {}
 
 func (x *ConsensusParams_Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[26]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1865,7 +2485,7 @@ type Validator_Key struct {
 
 func (x *Validator_Key) Reset() {
 	*x = Validator_Key{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[27]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +2497,7 @@ func (x *Validator_Key) String() string {
 func (*Validator_Key) ProtoMessage() {}
 
 func (x *Validator_Key) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[27]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +2531,7 @@ type InitChainResponse_Params struct {
 
 func (x *InitChainResponse_Params) Reset() {
 	*x = InitChainResponse_Params{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[28]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2543,7 @@ func (x *InitChainResponse_Params) String() string {
 func (*InitChainResponse_Params) ProtoMessage() {}
 
 func (x *InitChainResponse_Params) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[28]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1962,7 +2582,7 @@ type InitChainResponse_Features struct {
 
 func (x *InitChainResponse_Features) Reset() {
 	*x = InitChainResponse_Features{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[29]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2594,7 @@ func (x *InitChainResponse_Features) String() string {
 func (*InitChainResponse_Features) ProtoMessage() {}
 
 func (x *InitChainResponse_Features) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[29]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2006,7 +2626,7 @@ type InitChainResponse_Height struct {
 
 func (x *InitChainResponse_Height) Reset() {
 	*x = InitChainResponse_Height{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[30]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2638,7 @@ func (x *InitChainResponse_Height) String() string {
 func (*InitChainResponse_Height) ProtoMessage() {}
 
 func (x *InitChainResponse_Height) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[30]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2671,7 @@ type BlockRequest_Time struct {
 
 func (x *BlockRequest_Time) Reset() {
 	*x = BlockRequest_Time{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[31]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2683,7 @@ func (x *BlockRequest_Time) String() string {
 func (*BlockRequest_Time) ProtoMessage() {}
 
 func (x *BlockRequest_Time) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[31]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2724,7 @@ type Event_Attribute struct {
 
 func (x *Event_Attribute) Reset() {
 	*x = Event_Attribute{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[32]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2736,7 @@ func (x *Event_Attribute) String() string {
 func (*Event_Attribute) ProtoMessage() {}
 
 func (x *Event_Attribute) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[32]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2749,7 @@ func (x *Event_Attribute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event_Attribute.ProtoReflect.Descriptor instead.
 func (*Event_Attribute) Descriptor() ([]byte, []int) {
-	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{16, 0}
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{25, 0}
 }
 
 func (x *Event_Attribute) GetKey() string {
@@ -2164,7 +2784,7 @@ type Proof_Op struct {
 
 func (x *Proof_Op) Reset() {
 	*x = Proof_Op{}
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[33]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2796,7 @@ func (x *Proof_Op) String() string {
 func (*Proof_Op) ProtoMessage() {}
 
 func (x *Proof_Op) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[33]
+	mi := &file_internal_app_abci_abcipb_abci_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2809,7 @@ func (x *Proof_Op) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proof_Op.ProtoReflect.Descriptor instead.
 func (*Proof_Op) Descriptor() ([]byte, []int) {
-	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{17, 0}
+	return file_internal_app_abci_abcipb_abci_proto_rawDescGZIP(), []int{26, 0}
 }
 
 func (x *Proof_Op) GetType() string {
@@ -2227,14 +2847,15 @@ const file_internal_app_abci_abcipb_abci_proto_rawDesc = "" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
-	"\borderers\x18\x03 \x03(\fR\borderers\"\xea\x01\n" +
+	"\borderers\x18\x03 \x03(\fR\borderers\"\x88\x02\n" +
 	"\fInfoResponse\x12\x16\n" +
 	"\x06height\x18\x04 \x01(\x03R\x06height\x12 \n" +
 	"\bapp_hash\x18\x05 \x01(\fB\x05\xaa\x01\x02\b\x01R\aappHash\x12H\n" +
-	"\textension\x18\xe8\a \x01(\v2).grapevine.abci.v1.InfoResponse.ExtensionR\textension\x1aV\n" +
+	"\textension\x18\xe8\a \x01(\v2).grapevine.abci.v1.InfoResponse.ExtensionR\textension\x1at\n" +
 	"\tExtension\x12\"\n" +
 	"\rlast_block_id\x18\x01 \x01(\fR\vlastBlockId\x12%\n" +
-	"\x0edurable_height\x18\x02 \x01(\x04R\rdurableHeight\"6\n" +
+	"\x0edurable_height\x18\x02 \x01(\x04R\rdurableHeight\x12\x1c\n" +
+	"\tsnapshots\x18\x03 \x01(\bR\tsnapshots\"6\n" +
 	"\x04Time\x12\x18\n" +
 	"\aseconds\x18\x01 \x01(\x03R\aseconds\x12\x14\n" +
 	"\x05nanos\x18\x02 \x01(\x05R\x05nanos\"\x98\x02\n" +
@@ -2350,7 +2971,53 @@ const file_internal_app_abci_abcipb_abci_proto_rawDesc = "" +
 	"incomplete\x18\xe9\a \x01(\bR\n" +
 	"incomplete\"5\n" +
 	"\x0eCommitResponse\x12#\n" +
-	"\rretain_height\x18\x03 \x01(\x03R\fretainHeight\"\xaa\x01\n" +
+	"\rretain_height\x18\x03 \x01(\x03R\fretainHeight\"\x82\x01\n" +
+	"\bSnapshot\x12\x16\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x16\n" +
+	"\x06format\x18\x02 \x01(\rR\x06format\x12\x16\n" +
+	"\x06chunks\x18\x03 \x01(\rR\x06chunks\x12\x12\n" +
+	"\x04hash\x18\x04 \x01(\fR\x04hash\x12\x1a\n" +
+	"\bmetadata\x18\x05 \x01(\fR\bmetadata\"1\n" +
+	"\x14ListSnapshotsRequest\x12\x19\n" +
+	"\acapture\x18\xe8\a \x01(\bR\acapture\"R\n" +
+	"\x15ListSnapshotsResponse\x129\n" +
+	"\tsnapshots\x18\x01 \x03(\v2\x1b.grapevine.abci.v1.SnapshotR\tsnapshots\"`\n" +
+	"\x18LoadSnapshotChunkRequest\x12\x16\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x16\n" +
+	"\x06format\x18\x02 \x01(\rR\x06format\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\rR\x05index\"F\n" +
+	"\x19LoadSnapshotChunkResponse\x12\x14\n" +
+	"\x05chunk\x18\x01 \x01(\fR\x05chunk\x12\x13\n" +
+	"\x04last\x18\xe8\a \x01(\bR\x04last\"j\n" +
+	"\x14OfferSnapshotRequest\x127\n" +
+	"\bsnapshot\x18\x01 \x01(\v2\x1b.grapevine.abci.v1.SnapshotR\bsnapshot\x12\x19\n" +
+	"\bapp_hash\x18\x02 \x01(\fR\aappHash\"\xc0\x01\n" +
+	"\x15OfferSnapshotResponse\x12G\n" +
+	"\x06result\x18\x01 \x01(\x0e2/.grapevine.abci.v1.OfferSnapshotResponse.ResultR\x06result\"^\n" +
+	"\x06Result\x12\v\n" +
+	"\aUNKNOWN\x10\x00\x12\n" +
+	"\n" +
+	"\x06ACCEPT\x10\x01\x12\t\n" +
+	"\x05ABORT\x10\x02\x12\n" +
+	"\n" +
+	"\x06REJECT\x10\x03\x12\x11\n" +
+	"\rREJECT_FORMAT\x10\x04\x12\x11\n" +
+	"\rREJECT_SENDER\x10\x05\"\\\n" +
+	"\x19ApplySnapshotChunkRequest\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\rR\x05index\x12\x14\n" +
+	"\x05chunk\x18\x02 \x01(\fR\x05chunk\x12\x13\n" +
+	"\x04last\x18\xe8\a \x01(\bR\x04last\"\xf3\x01\n" +
+	"\x1aApplySnapshotChunkResponse\x12L\n" +
+	"\x06result\x18\x01 \x01(\x0e24.grapevine.abci.v1.ApplySnapshotChunkResponse.ResultR\x06result\x12%\n" +
+	"\x0erefetch_chunks\x18\x02 \x03(\rR\rrefetchChunks\"`\n" +
+	"\x06Result\x12\v\n" +
+	"\aUNKNOWN\x10\x00\x12\n" +
+	"\n" +
+	"\x06ACCEPT\x10\x01\x12\t\n" +
+	"\x05ABORT\x10\x02\x12\t\n" +
+	"\x05RETRY\x10\x03\x12\x12\n" +
+	"\x0eRETRY_SNAPSHOT\x10\x04\x12\x13\n" +
+	"\x0fREJECT_SNAPSHOT\x10\x05\"\xaa\x01\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12B\n" +
 	"\n" +
@@ -2380,7 +3047,7 @@ const file_internal_app_abci_abcipb_abci_proto_rawDesc = "" +
 	"\x06height\x18\f \x01(\x03R\x06height\x12\x1f\n" +
 	"\n" +
 	"incomplete\x18\xe9\a \x01(\bR\n" +
-	"incomplete*\x96\x01\n" +
+	"incomplete*\xf1\x01\n" +
 	"\x04Kind\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\r\n" +
 	"\tEXCEPTION\x10\x01\x12\t\n" +
@@ -2391,7 +3058,11 @@ const file_internal_app_abci_abcipb_abci_proto_rawDesc = "" +
 	"\x05QUERY\x10\x06\x12\f\n" +
 	"\bCHECK_TX\x10\b\x12\n" +
 	"\n" +
-	"\x06COMMIT\x10\v\x12\x14\n" +
+	"\x06COMMIT\x10\v\x12\x12\n" +
+	"\x0eLIST_SNAPSHOTS\x10\f\x12\x12\n" +
+	"\x0eOFFER_SNAPSHOT\x10\r\x12\x17\n" +
+	"\x13LOAD_SNAPSHOT_CHUNK\x10\x0e\x12\x18\n" +
+	"\x14APPLY_SNAPSHOT_CHUNK\x10\x0f\x12\x14\n" +
 	"\x10PROCESS_PROPOSAL\x10\x11\x12\x12\n" +
 	"\x0eFINALIZE_BLOCK\x10\x14B+Z\"grapevine/internal/app/abci/abcipb\x92\x03\x04\b\x02 \x03b\beditionsp\xe8\a"
 
@@ -2407,74 +3078,89 @@ func file_internal_app_abci_abcipb_abci_proto_rawDescGZIP() []byte {
 	return file_internal_app_abci_abcipb_abci_proto_rawDescData
 }
 
-var file_internal_app_abci_abcipb_abci_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_app_abci_abcipb_abci_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_internal_app_abci_abcipb_abci_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_internal_app_abci_abcipb_abci_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_internal_app_abci_abcipb_abci_proto_goTypes = []any{
-	(Kind)(0),                           // 0: grapevine.abci.v1.Kind
-	(ProcessProposalResponse_Status)(0), // 1: grapevine.abci.v1.ProcessProposalResponse.Status
-	(*Exception)(nil),                   // 2: grapevine.abci.v1.Exception
-	(*InfoRequest)(nil),                 // 3: grapevine.abci.v1.InfoRequest
-	(*InfoResponse)(nil),                // 4: grapevine.abci.v1.InfoResponse
-	(*Time)(nil),                        // 5: grapevine.abci.v1.Time
-	(*InitChainRequest)(nil),            // 6: grapevine.abci.v1.InitChainRequest
-	(*ConsensusParams)(nil),             // 7: grapevine.abci.v1.ConsensusParams
-	(*Validator)(nil),                   // 8: grapevine.abci.v1.Validator
-	(*InitChainResponse)(nil),           // 9: grapevine.abci.v1.InitChainResponse
-	(*QueryRequest)(nil),                // 10: grapevine.abci.v1.QueryRequest
-	(*QueryResponse)(nil),               // 11: grapevine.abci.v1.QueryResponse
-	(*CheckTxRequest)(nil),              // 12: grapevine.abci.v1.CheckTxRequest
-	(*TxResult)(nil),                    // 13: grapevine.abci.v1.TxResult
-	(*BlockRequest)(nil),                // 14: grapevine.abci.v1.BlockRequest
-	(*ProcessProposalResponse)(nil),     // 15: grapevine.abci.v1.ProcessProposalResponse
-	(*FinalizeBlockResponse)(nil),       // 16: grapevine.abci.v1.FinalizeBlockResponse
-	(*CommitResponse)(nil),              // 17: grapevine.abci.v1.CommitResponse
-	(*Event)(nil),                       // 18: grapevine.abci.v1.Event
-	(*Proof)(nil),                       // 19: grapevine.abci.v1.Proof
-	(*Details)(nil),                     // 20: grapevine.abci.v1.Details
-	(*InfoRequest_Network)(nil),         // 21: grapevine.abci.v1.InfoRequest.Network
-	(*InfoResponse_Extension)(nil),      // 22: grapevine.abci.v1.InfoResponse.Extension
-	(*ConsensusParams_Block)(nil),       // 23: grapevine.abci.v1.ConsensusParams.Block
-	(*ConsensusParams_Evidence)(nil),    // 24: grapevine.abci.v1.ConsensusParams.Evidence
-	(*ConsensusParams_Validators)(nil),  // 25: grapevine.abci.v1.ConsensusParams.Validators
-	(*ConsensusParams_Version)(nil),     // 26: grapevine.abci.v1.ConsensusParams.Version
-	(*ConsensusParams_ABCI)(nil),        // 27: grapevine.abci.v1.ConsensusParams.ABCI
-	(*ConsensusParams_Authority)(nil),   // 28: grapevine.abci.v1.ConsensusParams.Authority
-	(*Validator_Key)(nil),               // 29: grapevine.abci.v1.Validator.Key
-	(*InitChainResponse_Params)(nil),    // 30: grapevine.abci.v1.InitChainResponse.Params
-	(*InitChainResponse_Features)(nil),  // 31: grapevine.abci.v1.InitChainResponse.Features
-	(*InitChainResponse_Height)(nil),    // 32: grapevine.abci.v1.InitChainResponse.Height
-	(*BlockRequest_Time)(nil),           // 33: grapevine.abci.v1.BlockRequest.Time
-	(*Event_Attribute)(nil),             // 34: grapevine.abci.v1.Event.Attribute
-	(*Proof_Op)(nil),                    // 35: grapevine.abci.v1.Proof.Op
+	(Kind)(0),                              // 0: grapevine.abci.v1.Kind
+	(ProcessProposalResponse_Status)(0),    // 1: grapevine.abci.v1.ProcessProposalResponse.Status
+	(OfferSnapshotResponse_Result)(0),      // 2: grapevine.abci.v1.OfferSnapshotResponse.Result
+	(ApplySnapshotChunkResponse_Result)(0), // 3: grapevine.abci.v1.ApplySnapshotChunkResponse.Result
+	(*Exception)(nil),                      // 4: grapevine.abci.v1.Exception
+	(*InfoRequest)(nil),                    // 5: grapevine.abci.v1.InfoRequest
+	(*InfoResponse)(nil),                   // 6: grapevine.abci.v1.InfoResponse
+	(*Time)(nil),                           // 7: grapevine.abci.v1.Time
+	(*InitChainRequest)(nil),               // 8: grapevine.abci.v1.InitChainRequest
+	(*ConsensusParams)(nil),                // 9: grapevine.abci.v1.ConsensusParams
+	(*Validator)(nil),                      // 10: grapevine.abci.v1.Validator
+	(*InitChainResponse)(nil),              // 11: grapevine.abci.v1.InitChainResponse
+	(*QueryRequest)(nil),                   // 12: grapevine.abci.v1.QueryRequest
+	(*QueryResponse)(nil),                  // 13: grapevine.abci.v1.QueryResponse
+	(*CheckTxRequest)(nil),                 // 14: grapevine.abci.v1.CheckTxRequest
+	(*TxResult)(nil),                       // 15: grapevine.abci.v1.TxResult
+	(*BlockRequest)(nil),                   // 16: grapevine.abci.v1.BlockRequest
+	(*ProcessProposalResponse)(nil),        // 17: grapevine.abci.v1.ProcessProposalResponse
+	(*FinalizeBlockResponse)(nil),          // 18: grapevine.abci.v1.FinalizeBlockResponse
+	(*CommitResponse)(nil),                 // 19: grapevine.abci.v1.CommitResponse
+	(*Snapshot)(nil),                       // 20: grapevine.abci.v1.Snapshot
+	(*ListSnapshotsRequest)(nil),           // 21: grapevine.abci.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),          // 22: grapevine.abci.v1.ListSnapshotsResponse
+	(*LoadSnapshotChunkRequest)(nil),       // 23: grapevine.abci.v1.LoadSnapshotChunkRequest
+	(*LoadSnapshotChunkResponse)(nil),      // 24: grapevine.abci.v1.LoadSnapshotChunkResponse
+	(*OfferSnapshotRequest)(nil),           // 25: grapevine.abci.v1.OfferSnapshotRequest
+	(*OfferSnapshotResponse)(nil),          // 26: grapevine.abci.v1.OfferSnapshotResponse
+	(*ApplySnapshotChunkRequest)(nil),      // 27: grapevine.abci.v1.ApplySnapshotChunkRequest
+	(*ApplySnapshotChunkResponse)(nil),     // 28: grapevine.abci.v1.ApplySnapshotChunkResponse
+	(*Event)(nil),                          // 29: grapevine.abci.v1.Event
+	(*Proof)(nil),                          // 30: grapevine.abci.v1.Proof
+	(*Details)(nil),                        // 31: grapevine.abci.v1.Details
+	(*InfoRequest_Network)(nil),            // 32: grapevine.abci.v1.InfoRequest.Network
+	(*InfoResponse_Extension)(nil),         // 33: grapevine.abci.v1.InfoResponse.Extension
+	(*ConsensusParams_Block)(nil),          // 34: grapevine.abci.v1.ConsensusParams.Block
+	(*ConsensusParams_Evidence)(nil),       // 35: grapevine.abci.v1.ConsensusParams.Evidence
+	(*ConsensusParams_Validators)(nil),     // 36: grapevine.abci.v1.ConsensusParams.Validators
+	(*ConsensusParams_Version)(nil),        // 37: grapevine.abci.v1.ConsensusParams.Version
+	(*ConsensusParams_ABCI)(nil),           // 38: grapevine.abci.v1.ConsensusParams.ABCI
+	(*ConsensusParams_Authority)(nil),      // 39: grapevine.abci.v1.ConsensusParams.Authority
+	(*Validator_Key)(nil),                  // 40: grapevine.abci.v1.Validator.Key
+	(*InitChainResponse_Params)(nil),       // 41: grapevine.abci.v1.InitChainResponse.Params
+	(*InitChainResponse_Features)(nil),     // 42: grapevine.abci.v1.InitChainResponse.Features
+	(*InitChainResponse_Height)(nil),       // 43: grapevine.abci.v1.InitChainResponse.Height
+	(*BlockRequest_Time)(nil),              // 44: grapevine.abci.v1.BlockRequest.Time
+	(*Event_Attribute)(nil),                // 45: grapevine.abci.v1.Event.Attribute
+	(*Proof_Op)(nil),                       // 46: grapevine.abci.v1.Proof.Op
 }
 var file_internal_app_abci_abcipb_abci_proto_depIdxs = []int32{
-	21, // 0: grapevine.abci.v1.InfoRequest.network:type_name -> grapevine.abci.v1.InfoRequest.Network
-	22, // 1: grapevine.abci.v1.InfoResponse.extension:type_name -> grapevine.abci.v1.InfoResponse.Extension
-	5,  // 2: grapevine.abci.v1.InitChainRequest.time:type_name -> grapevine.abci.v1.Time
-	7,  // 3: grapevine.abci.v1.InitChainRequest.params:type_name -> grapevine.abci.v1.ConsensusParams
-	8,  // 4: grapevine.abci.v1.InitChainRequest.validators:type_name -> grapevine.abci.v1.Validator
-	23, // 5: grapevine.abci.v1.ConsensusParams.block:type_name -> grapevine.abci.v1.ConsensusParams.Block
-	24, // 6: grapevine.abci.v1.ConsensusParams.evidence:type_name -> grapevine.abci.v1.ConsensusParams.Evidence
-	25, // 7: grapevine.abci.v1.ConsensusParams.validators:type_name -> grapevine.abci.v1.ConsensusParams.Validators
-	26, // 8: grapevine.abci.v1.ConsensusParams.version:type_name -> grapevine.abci.v1.ConsensusParams.Version
-	27, // 9: grapevine.abci.v1.ConsensusParams.abci:type_name -> grapevine.abci.v1.ConsensusParams.ABCI
-	28, // 10: grapevine.abci.v1.ConsensusParams.authority:type_name -> grapevine.abci.v1.ConsensusParams.Authority
-	29, // 11: grapevine.abci.v1.Validator.key:type_name -> grapevine.abci.v1.Validator.Key
-	30, // 12: grapevine.abci.v1.InitChainResponse.params:type_name -> grapevine.abci.v1.InitChainResponse.Params
-	33, // 13: grapevine.abci.v1.BlockRequest.time:type_name -> grapevine.abci.v1.BlockRequest.Time
+	32, // 0: grapevine.abci.v1.InfoRequest.network:type_name -> grapevine.abci.v1.InfoRequest.Network
+	33, // 1: grapevine.abci.v1.InfoResponse.extension:type_name -> grapevine.abci.v1.InfoResponse.Extension
+	7,  // 2: grapevine.abci.v1.InitChainRequest.time:type_name -> grapevine.abci.v1.Time
+	9,  // 3: grapevine.abci.v1.InitChainRequest.params:type_name -> grapevine.abci.v1.ConsensusParams
+	10, // 4: grapevine.abci.v1.InitChainRequest.validators:type_name -> grapevine.abci.v1.Validator
+	34, // 5: grapevine.abci.v1.ConsensusParams.block:type_name -> grapevine.abci.v1.ConsensusParams.Block
+	35, // 6: grapevine.abci.v1.ConsensusParams.evidence:type_name -> grapevine.abci.v1.ConsensusParams.Evidence
+	36, // 7: grapevine.abci.v1.ConsensusParams.validators:type_name -> grapevine.abci.v1.ConsensusParams.Validators
+	37, // 8: grapevine.abci.v1.ConsensusParams.version:type_name -> grapevine.abci.v1.ConsensusParams.Version
+	38, // 9: grapevine.abci.v1.ConsensusParams.abci:type_name -> grapevine.abci.v1.ConsensusParams.ABCI
+	39, // 10: grapevine.abci.v1.ConsensusParams.authority:type_name -> grapevine.abci.v1.ConsensusParams.Authority
+	40, // 11: grapevine.abci.v1.Validator.key:type_name -> grapevine.abci.v1.Validator.Key
+	41, // 12: grapevine.abci.v1.InitChainResponse.params:type_name -> grapevine.abci.v1.InitChainResponse.Params
+	44, // 13: grapevine.abci.v1.BlockRequest.time:type_name -> grapevine.abci.v1.BlockRequest.Time
 	1,  // 14: grapevine.abci.v1.ProcessProposalResponse.status:type_name -> grapevine.abci.v1.ProcessProposalResponse.Status
-	13, // 15: grapevine.abci.v1.FinalizeBlockResponse.results:type_name -> grapevine.abci.v1.TxResult
-	34, // 16: grapevine.abci.v1.Event.attributes:type_name -> grapevine.abci.v1.Event.Attribute
-	35, // 17: grapevine.abci.v1.Proof.ops:type_name -> grapevine.abci.v1.Proof.Op
-	5,  // 18: grapevine.abci.v1.ConsensusParams.Evidence.max_age:type_name -> grapevine.abci.v1.Time
-	27, // 19: grapevine.abci.v1.InitChainResponse.Params.abci:type_name -> grapevine.abci.v1.ConsensusParams.ABCI
-	31, // 20: grapevine.abci.v1.InitChainResponse.Params.features_v1:type_name -> grapevine.abci.v1.InitChainResponse.Features
-	32, // 21: grapevine.abci.v1.InitChainResponse.Features.vote_extensions_height:type_name -> grapevine.abci.v1.InitChainResponse.Height
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	15, // 15: grapevine.abci.v1.FinalizeBlockResponse.results:type_name -> grapevine.abci.v1.TxResult
+	20, // 16: grapevine.abci.v1.ListSnapshotsResponse.snapshots:type_name -> grapevine.abci.v1.Snapshot
+	20, // 17: grapevine.abci.v1.OfferSnapshotRequest.snapshot:type_name -> grapevine.abci.v1.Snapshot
+	2,  // 18: grapevine.abci.v1.OfferSnapshotResponse.result:type_name -> grapevine.abci.v1.OfferSnapshotResponse.Result
+	3,  // 19: grapevine.abci.v1.ApplySnapshotChunkResponse.result:type_name -> grapevine.abci.v1.ApplySnapshotChunkResponse.Result
+	45, // 20: grapevine.abci.v1.Event.attributes:type_name -> grapevine.abci.v1.Event.Attribute
+	46, // 21: grapevine.abci.v1.Proof.ops:type_name -> grapevine.abci.v1.Proof.Op
+	7,  // 22: grapevine.abci.v1.ConsensusParams.Evidence.max_age:type_name -> grapevine.abci.v1.Time
+	38, // 23: grapevine.abci.v1.InitChainResponse.Params.abci:type_name -> grapevine.abci.v1.ConsensusParams.ABCI
+	42, // 24: grapevine.abci.v1.InitChainResponse.Params.features_v1:type_name -> grapevine.abci.v1.InitChainResponse.Features
+	43, // 25: grapevine.abci.v1.InitChainResponse.Features.vote_extensions_height:type_name -> grapevine.abci.v1.InitChainResponse.Height
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_internal_app_abci_abcipb_abci_proto_init() }
@@ -2487,8 +3173,8 @@ func file_internal_app_abci_abcipb_abci_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_app_abci_abcipb_abci_proto_rawDesc), len(file_internal_app_abci_abcipb_abci_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   34,
+			NumEnums:      4,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -34,15 +34,15 @@ type BackupOptions struct {
 	Chain archive.Source
 	// AllowNoChain makes Backup succeed although the peer keeps too few blocks for its chain to be restored.
 	AllowNoChain bool
-	// AllowNoState makes Backup succeed although its blocks cannot rebuild the application's state. AllowNoChain implies it.
+	// AllowNoState makes Backup succeed although it cannot rebuild the application's state. AllowNoChain implies it.
 	AllowNoState bool
 	// Progress is called after each block that is written.
 	Progress func(done, total uint64)
 }
 
-// Backup writes a peer into a directory: its key, genesis, settings, pending transactions, the orderer's lock, and the chain. Of the
-// configuration it uses Key, Genesis, Dir and API. The peer may be running, and its home may be read-only. If root calls Backup, the files
-// belong to the owner of the home, provided that the home has the key.
+// Backup writes a peer into a directory: its key, genesis, settings, pending transactions, the orderer's lock, the chain, and the
+// application's newest certified snapshot. Of the configuration it uses Key, Genesis, Dir and API. The peer may be running, and its
+// home may be read-only. If root calls Backup, the files belong to the owner of the home, provided that the home has the key.
 //
 // If the directory has a backup of the peer, Backup checks all its parts, writes missing ones again, and adds the new blocks. If it fails or
 // is killed, the last backup remains valid. The error matches ErrRefused if the directory has the backup of another peer, lies in a home,
@@ -50,7 +50,8 @@ type BackupOptions struct {
 //
 // If the peer keeps too few blocks for its chain to be restored, or has lost its ledger or blocks that it has signed as the only orderer,
 // Backup writes all that there is, so that later updates can complete the chain. Unless BackupOptions.AllowNoChain is set, it then returns
-// an error that matches ErrRefused. So it does if the peer has an application and the backup lacks block 1: see BackupOptions.AllowNoState.
+// an error that matches ErrRefused. So it does if the peer has an application and the backup has neither a snapshot nor block 1:
+// see BackupOptions.AllowNoState.
 func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) (Info, error) {
 	if peer.Dir == "" || peer.Genesis == nil || peer.Key.IsZero() {
 		return Info{}, errors.New("home: a backup needs Config.Dir, Config.Genesis and Config.Key")
@@ -81,6 +82,9 @@ func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) 
 		warnings := b.warnings
 		b, b.warnings = start, warnings
 		info, err = b.run(ctx)
+	}
+	if err == nil {
+		err = b.snapshotError()
 	}
 	if err == nil && b.noChain != "" && !o.AllowNoChain {
 		remedy := "Raise the setting keep"
@@ -136,6 +140,7 @@ func checkKey(home, self string) error {
 //  2. The orderer's lock, which names the last signed block.
 //  3. The chain. The backup ends with the block in the lock: otherwise the restored orderer would take its lock for an old copy. If the
 //     ledger does not have this block yet, the orderer proposes it again.
+//  4. The application's snapshot, which is checked against these blocks.
 //
 // Home.tar replaces the last one after the blocks have been written and verified. It lists the archives that belong to the backup.
 type backup struct {
@@ -151,9 +156,11 @@ type backup struct {
 	lock      lockInfo  // in copyDir
 	missing   []string  // paths of the last backup's parts that did not exist
 	height    uint64    // of the peer's chain before the lock was copied
+	base      uint64    // of that chain
 	copied    []string  // names of the parts in copyDir
 	added     []archive.File
 	warnings  []string
+	search    snapshotSearch
 
 	noChain    string // why the chain cannot be restored; empty: it can
 	noState    string // why the blocks cannot rebuild the application's state; empty: they can
@@ -172,14 +179,14 @@ func (b *backup) run(ctx context.Context) (Info, error) {
 	if err := errors.Join(os.RemoveAll(b.copyDir()), os.RemoveAll(tarPath+durable.Unfinished), b.readLast()); err != nil {
 		return Info{}, err
 	}
-	m, err := b.collect(ctx)
+	m, err := b.collectSteadily(ctx)
 	if err == nil {
 		err = b.out.Write(tarPath, 0o600, func(w io.Writer) error { return b.writeTar(w, m) })
 	}
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) { // the peer may need the space
 		err = errors.Join(err, b.removeAdded())
 	}
-	if err = errors.Join(err, os.RemoveAll(b.copyDir())); err != nil {
+	if err = errors.Join(err, os.RemoveAll(b.copyDir()), b.removeUnlistedSnapshots()); err != nil {
 		return Info{}, err
 	}
 	return m.Info, b.mark()
@@ -263,6 +270,10 @@ func (b *backup) collect(ctx context.Context) (m manifest, err error) {
 		b.warnings = append(b.warnings, enumerate(b.missing)+" written again: the backup was incomplete")
 	}
 	b.warnOfDropped()
+	if err := b.addSnapshot(ctx, &m, archivedChain{b.peer.Genesis, files, m.Height}); err != nil {
+		return m, err
+	}
+
 	short, err := chainWarnings(b.peer.Genesis, files, m.Height)
 	if len(files) == 0 && b.height > 0 {
 		short = []string{fmt.Sprintf("the backup has no blocks, since the peer has deleted all below height %d: a restored peer will fetch the chain from other peers", b.height)}
@@ -360,7 +371,7 @@ func (b *backup) copyParts(ctx context.Context) (limit uint64, err error) {
 	if err := b.copyJournal(); err != nil {
 		return 0, err
 	}
-	if _, _, b.height, err = b.options.Chain.Extent(ctx); err != nil {
+	if _, b.base, b.height, err = b.options.Chain.Extent(ctx); err != nil {
 		return 0, err
 	}
 	for _, name := range singleParts() {
@@ -414,7 +425,7 @@ func (b *backup) export(ctx context.Context, limit uint64) ([]archive.File, erro
 		from.limit = b.height
 	}
 	exported, err := archive.Export(ctx, from, b.dir, archive.ExportOptions{Earlier: b.addsEarlier(), Progress: b.options.Progress})
-	b.added = exported.Added
+	b.added = append(b.added, exported.Added...)
 	if errors.Is(err, ErrRefused) && len(b.missing) > 0 {
 		err = fmt.Errorf("%s missing from the backup: %w", enumerate(b.missing), err)
 	}

@@ -17,6 +17,7 @@ import (
 	"grapevine/archive"
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/internal/app/certificate"
 	"grapevine/internal/files/dirglob"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/testkit"
@@ -284,6 +285,7 @@ func TestNoFileIsSilentlyMissingFromBackups(t *testing.T) {
 	r := start(t, peer)
 	r.grow(t, 1)
 	written := names(t, peer.Dir)
+	storeSnapshot(t, peer, certificate.State{Height: 1, Block: r.Tip().ID}, peer.Key)
 	r.stop()
 	for _, name := range append(written, names(t, peer.Dir)...) {
 		name = strings.TrimSuffix(name, ".new")

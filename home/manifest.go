@@ -19,6 +19,9 @@ type Info struct {
 	First   uint64 `json:"first"`  // height of the first block; 0: there is no block
 	Height  uint64 `json:"height"` // of the last block
 	Time    string `json:"time"`   // of the backup, in RFC 3339
+	// Snapshot is the hash of the manifest of the application's snapshot, or empty if there is none. SnapshotHeight is its height.
+	Snapshot       string `json:"snapshot,omitempty"`
+	SnapshotHeight uint64 `json:"snapshot_height,omitempty"`
 	// Warnings are for the operator: parts that are written again or dropped, and a chain that is too short to be restored, or to
 	// rebuild the application's state.
 	Warnings []string `json:"warnings,omitempty"`
@@ -33,7 +36,7 @@ const (
 // manifest is the content of backup.json. Earlier releases wrote only Info, without First, and ignore the other fields.
 type manifest struct {
 	Info
-	// Application means that the peer has one, whose state is not in the backup.
+	// Application means that the peer has one.
 	Application bool `json:"application,omitempty"`
 	// Archives has the ID of the last block in each archive, by name. The directory may have more, which do not belong to the backup.
 	Archives map[string]string `json:"archives"`

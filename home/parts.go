@@ -25,7 +25,8 @@ import (
 // singleParts returns the names of the parts besides the journal's segments.
 func singleParts() (names []string) {
 	for _, e := range homefile.Entries {
-		if e.Omitted == "" && e.Name != homefile.Ledger && e.Name != homefile.Journal {
+		isDirectory := e.Name == homefile.Ledger || e.Name == homefile.Journal || e.Name == homefile.Snapshots
+		if e.Omitted == "" && !isDirectory {
 			names = append(names, e.Name)
 		}
 	}

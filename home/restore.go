@@ -16,6 +16,7 @@ import (
 	"grapevine/archive"
 	"grapevine/durable"
 	"grapevine/internal/admin/newhome"
+	"grapevine/internal/app/snapshots"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/outdir"
 	"grapevine/internal/text/errkind"
@@ -45,6 +46,9 @@ func Restore(ctx context.Context, backup, dir string, o RestoreOptions) (Info, e
 		return Info{}, err
 	}
 	defer r.tar.close()
+	if r.snapshot, err = r.tar.snapshot(ctx, backup, r.files); err != nil {
+		return Info{}, err
+	}
 	owner, err := outdir.OwnerOf(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		owner, err = outdir.OwnerOf(r.tar.file.Name())
@@ -64,11 +68,12 @@ const restoring = "restore"
 
 // restorer is the state of Restore.
 type restorer struct {
-	tar     *homeTar
-	files   []archive.File
-	home    string
-	out     *outdir.Dir
-	options RestoreOptions
+	tar      *homeTar
+	files    []archive.File
+	snapshot *snapshots.Snapshot // nil: the backup has none
+	home     string
+	out      *outdir.Dir
+	options  RestoreOptions
 }
 
 func (r *restorer) run(ctx context.Context) (info Info, err error) {
@@ -93,6 +98,11 @@ func (r *restorer) run(ctx context.Context) (info Info, err error) {
 	}
 	if info, err = r.restoreChain(ctx); err != nil {
 		return Info{}, err
+	}
+	if r.snapshot != nil {
+		if err := copySnapshot(ctx, r.snapshot, r.home, r.out); err != nil {
+			return Info{}, err
+		}
 	}
 	info.Warnings = append(info.Warnings, r.tar.manifest.stateWarnings()...)
 	if err := r.writeOwner(); err != nil {
@@ -127,9 +137,10 @@ func (r *restorer) checkNames() error {
 	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == homefile.Key }) {
 		return errkind.Refusedf("home %s already belongs to a peer, and nothing was changed: name a new directory, or stop that peer and rename its home", r.home)
 	}
+	written := []string{homefile.Journal, homefile.Ledger, homefile.Snapshots, homefile.Owner, homefile.Restored, outdir.LockName(restoring)}
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), durable.Unfinished)
-		if !isPart(name) && !slices.Contains([]string{homefile.Journal, homefile.Ledger, homefile.Owner, homefile.Restored, outdir.LockName(restoring)}, name) && !homefile.IsLitter(name) {
+		if !isPart(name) && !slices.Contains(written, name) && !homefile.IsLitter(name) {
 			return errkind.Refusedf("home %s has other files (%s, …): name a new directory", r.home, e.Name())
 		}
 	}
@@ -143,7 +154,7 @@ func (r *restorer) checkLinks() error {
 	if err != nil || !owner.IsServedByRoot() {
 		return err
 	}
-	for _, name := range []string{homefile.Config, homefile.Journal, homefile.Ledger} {
+	for _, name := range []string{homefile.Config, homefile.Journal, homefile.Ledger, homefile.Snapshots} {
 		path := filepath.Join(r.home, name)
 		info, err := os.Lstat(path)
 		if err != nil || info.Mode()&fs.ModeSymlink == 0 {

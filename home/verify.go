@@ -2,6 +2,7 @@ package home
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -11,11 +12,13 @@ import (
 	"grapevine/archive"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/app/snapshots"
 	"grapevine/internal/text/errkind"
 )
 
-// VerifyBackup checks that a backup can be restored: that it has all its parts, that they are undamaged, and that its blocks are valid. It
-// changes nothing. If g is not nil, the backup must belong to this network. Progress is called after each block, and may be nil.
+// VerifyBackup checks that a backup can be restored: that it has all its parts, that they are undamaged, and that its blocks and its
+// snapshot are valid. It changes nothing. If g is not nil, the backup must belong to this network.
+// Progress is called after each block, and may be nil.
 func VerifyBackup(ctx context.Context, dir string, g *genesis.Genesis, progress func(done, total uint64)) (Info, archive.Verified, error) {
 	t, files, err := openBackup(ctx, dir)
 	if err != nil {
@@ -29,13 +32,16 @@ func VerifyBackup(ctx context.Context, dir string, g *genesis.Genesis, progress 
 	if err != nil {
 		return Info{}, v, err
 	}
+	if _, err := t.snapshot(ctx, dir, files); err != nil {
+		return Info{}, v, err
+	}
 	info := t.manifest.Info
 	info.Warnings, err = chainWarnings(t.genesis, files, info.Height)
 	info.Warnings = append(info.Warnings, t.manifest.stateWarnings()...)
 	return info, v, err
 }
 
-// openBackup checks all parts of a backup for damage, and returns its archives. It does not verify their blocks.
+// openBackup checks home.tar and the archives for damage, and returns them. It does not verify their blocks.
 func openBackup(ctx context.Context, dir string) (t *homeTar, files []archive.File, err error) {
 	if t, err = openTar(dir); err != nil {
 		return nil, nil, err
@@ -51,6 +57,19 @@ func openBackup(ctx context.Context, dir string) (t *homeTar, files []archive.Fi
 		t.manifest.First = files[0].First
 	}
 	return t, files, nil
+}
+
+// snapshot returns the verified snapshot of the backup in a directory, or nil if it lists none.
+func (t *homeTar) snapshot(ctx context.Context, dir string, files []archive.File) (*snapshots.Snapshot, error) {
+	m := t.manifest
+	if m.Snapshot == "" {
+		return nil, nil
+	}
+	s, err := archivedChain{t.genesis, files, m.Height}.verifySnapshot(ctx, dir, m.SnapshotHeight, m.Snapshot)
+	if errors.Is(err, ErrInvalid) {
+		err = fmt.Errorf("%w: put back a copy, or run peer backup again", err)
+	}
+	return s, err
 }
 
 // archives returns the archives that belong to the backup in a directory.

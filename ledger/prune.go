@@ -131,7 +131,8 @@ func (l *Ledger) WhyKept(keep Keep, now time.Time) (string, error) {
 	}
 	if possible > 0 {
 		return "the application still needs the oldest blocks; they can be deleted when it has processed and released them, " +
-			"by State.Durable or by retain_height (min-retain-blocks in the Cosmos SDK)", nil
+			"by State.Durable or by retain_height (min-retain-blocks in the Cosmos SDK); " +
+			"with snapshot_interval, all blocks from the older of its certified snapshots on remain: see peer status", nil
 	}
 
 	last := tip

@@ -33,8 +33,8 @@ type Part struct {
 
 // Verify checks all files of a data directory without changing them. No node may have the directory open. Verify
 // checks the owner, every byte of the ledger, the orderer's lock against the ledger, the log of one of several orderers, the
-// journal, the application's results, the evidence against the orderer, the incarnation and the saved neighbours. The returned error joins the errors of
-// all parts. The function progress is called after each block. It may be nil.
+// journal, the application's results and snapshots, the evidence against the orderer, the incarnation and the saved neighbours.
+// The returned error joins the errors of all parts. The function progress is called after each block. It may be nil.
 func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -70,6 +70,7 @@ func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 	if text, err := verifyResults(path(resultsDir), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
 		v.add("results", text, err)
 	}
+	v.addSnapshots(cfg, ledgerValid)
 	if e, _, err := readEvidence(path(homefile.Evidence), state); e == nil {
 		v.add("evidence", "none", err)
 	} else {

@@ -21,8 +21,9 @@ transactions, the orderer's lock, and the chain. The peer may be running. Run th
 again with the same directory to update the backup. It then checks all parts, and adds
 only new blocks. The directory must be outside all homes, and serves one peer.
 
-An application's state is not included. If the backup lacks the first blocks, a replay
-cannot rebuild that state, and the command exits with code 5 after saving all else.
+The backup also gets the application's newest certified snapshot. If it has neither a
+snapshot nor the first blocks, it cannot rebuild the application's state, and the command
+exits with code 5 after saving all else.
 
 The backup contains the peer's secret key. Keep it where nobody else can read it.`,
 		Example: `  peer backup /mnt/backup/alice --home alice
@@ -31,7 +32,7 @@ The backup contains the peer's secret key. Keep it where nobody else can read it
 	}
 	homeFlag(cmd, &home)
 	allowNoChain := cmd.Flags().Bool("allow-no-chain", false, "succeed although the peer keeps too few blocks for its chain to be restored")
-	allowNoState := cmd.Flags().Bool("allow-no-state", false, "succeed although the blocks cannot rebuild the application's state")
+	allowNoState := cmd.Flags().Bool("allow-no-state", false, "succeed although the backup cannot rebuild the application's state")
 	out := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		cfg, err := defaultSettings().loadHome(home, new(pflag.FlagSet))
@@ -47,7 +48,9 @@ The backup contains the peer's secret key. Keep it where nobody else can read it
 		}
 		printWarnings(cmd, info)
 		return out.Print(cmd, info, func(w io.Writer) {
-			fmt.Fprintf(w, "peer\t%s\nblocks\t%s\nrestore it with\tpeer restore %s --home DIR\n", info.PeerID, heightsText(info), cli.ShellQuoted(args[0]))
+			fmt.Fprintf(w, "peer\t%s\nblocks\t%s\n", info.PeerID, heightsText(info))
+			printSnapshot(w, info)
+			fmt.Fprintf(w, "restore it with\tpeer restore %s --home DIR\n", cli.ShellQuoted(args[0]))
 		})
 	}
 	return cmd
@@ -65,4 +68,11 @@ func heightsText(info homes.Info) string {
 		return fmt.Sprintf("from height %d up to height %d", info.First, info.Height)
 	}
 	return fmt.Sprintf("up to height %d", info.Height)
+}
+
+// printSnapshot prints the row for a backup's snapshot, if it has one.
+func printSnapshot(w io.Writer, info homes.Info) {
+	if info.Snapshot != "" {
+		fmt.Fprintf(w, "snapshot\tof height %d\n", info.SnapshotHeight)
+	}
 }

@@ -37,6 +37,7 @@ func ledgerVerifyCommand() *cobra.Command {
 the command verifies every hash, signature, parent and index entry, and that there is no
 other data. It also checks that configuration, genesis, identity, orderer's lock,
 journal, evidence against the orderer and incarnation are readable and consistent.
+Of the application's snapshots it checks every chunk, the certificate and the block.
 
 The command lists each checked part. If a part is damaged, the command describes the
 damage, and the exit code is 6. An incomplete write after a crash is no damage: the
@@ -50,7 +51,8 @@ changes of the rules in them, and all blocks after the first one that is left.
 With paths the command verifies files of peer ledger export, or all such files in a
 directory. It needs the network's genesis.json, and no connection. It does not detect a
 transaction that two blocks have; peer ledger import does. In a directory of peer backup it
-also checks home.tar, and that no part is missing; a backup has its own genesis.`,
+also checks home.tar and the snapshot, and that no part is missing; a backup has its own
+genesis.`,
 		Example: `  peer ledger verify --home alice
   peer ledger verify --api 127.0.0.1:9700
   peer ledger verify archive --genesis genesis.json`,

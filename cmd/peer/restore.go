@@ -20,6 +20,7 @@ func restoreCommand() *cobra.Command {
 		Long: `Make a home from a directory that peer backup has written. The home must not exist yet, or be
 empty. After an interruption, run the command again. A config.toml that exists is kept.
 If a part of the backup is missing or damaged, the command names it, and writes nothing.
+If it has a snapshot, the peer restores that into an empty application when it starts.
 
 With --in-place the home exists already: it is a disk snapshot or a copy by other tools, peer init
 has made it from a key that was in use, or its orderer.lock or orderer.wal is damaged. The command
@@ -63,7 +64,9 @@ halt any other network.`,
 		}
 		printWarnings(cmd, info)
 		return out.Print(cmd, info, func(w io.Writer) {
-			fmt.Fprintf(w, "peer\t%s\nbackup\tof %s\nblocks\t%s\nnext\t%s\n", info.PeerID, info.Time, heightsText(info), startCommandText(home))
+			fmt.Fprintf(w, "peer\t%s\nbackup\tof %s\nblocks\t%s\n", info.PeerID, info.Time, heightsText(info))
+			printSnapshot(w, info)
+			fmt.Fprintf(w, "next\t%s\n", startCommandText(home))
 		})
 	}
 	return cmd

@@ -103,7 +103,7 @@ func IsLitter(name string) bool {
 
 // The files of a backup, besides its archives.
 const (
-	// BackupTar has all entries of the home but the ledger.
+	// BackupTar has all entries of the home but the ledger and the snapshots.
 	BackupTar = "home.tar"
 	// BackupMarkPrefix, followed by a peer ID, names an empty file. It identifies the backup also if BackupTar is lost or damaged.
 	BackupMarkPrefix = "backup-of-"

@@ -95,6 +95,9 @@ func Paths(ctx context.Context, g *genesis.Genesis, paths []string, progress fun
 			parts = append(parts, Part{What: "warning", Found: text})
 		}
 		parts = append(parts, Part{What: filepath.Join(dir, homefile.BackupTar), Found: fmt.Sprintf("peer %s, at %s", info.PeerID, info.Time)})
+		if info.Snapshot != "" {
+			parts = append(parts, Part{What: "snapshot", Found: fmt.Sprintf("of height %d, certified", info.SnapshotHeight)})
+		}
 		if len(paths) == 1 {
 			return OfChain(v, nil, parts...), nil
 		}

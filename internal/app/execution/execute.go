@@ -11,6 +11,7 @@ import (
 
 	"grapevine/app"
 	"grapevine/block"
+	"grapevine/internal/app/certificate"
 	"grapevine/internal/app/results"
 	"grapevine/ledger"
 )
@@ -80,6 +81,7 @@ func (r *Runner) executeAndCommit(ctx context.Context, b *block.Block, stored *r
 
 	r.blockCost.Store(int64(time.Since(begun)))
 	r.afterCommit(b, record)
+	r.captureIfDue(certificate.State{Height: b.Height, Block: record.Block, Hash: bytes.Clone(record.Hash)})
 	return nil
 }
 

@@ -8,56 +8,105 @@ import (
 
 	"grapevine/app"
 	"grapevine/block"
+	"grapevine/internal/app/certificate"
 	"grapevine/internal/app/results"
+	"grapevine/internal/app/transfer"
 	"grapevine/ledger"
 )
 
 // synchronize asks the application for its state, and accepts it if it belongs to this chain.
 func (r *Runner) synchronize(ctx context.Context) error {
-	var state app.State
+	state, err := r.info(ctx)
+	if err != nil {
+		return err
+	}
+
+	s, _ := r.health.now()
+	if isUnchanged := s.started && s.failure == nil && s.height == state.Height && bytes.Equal(s.hash, state.Hash); !isUnchanged {
+		return r.connect(ctx, state)
+	}
+
+	if err := r.initChain(ctx, state); err != nil { // an empty application may have restarted
+		return err
+	}
+	r.retainFor(state)
+	if s.doubted {
+		r.health.dispel()
+	}
+
+	releasesNothing := state.Durable == 0 && s.txs > 0 && !r.isCaptured()
+	if keep := r.cfg.Ledger.Keep(); keep != (ledger.Keep{}) && releasesNothing && !r.warnedOfKeep {
+		r.warnedOfKeep = true
+		r.cfg.Logger.Warn("no blocks are deleted, since the application reports no durable height", "keep", keep)
+	}
+	return nil
+}
+
+// info calls Info.
+func (r *Runner) info(ctx context.Context) (state app.State, _ error) {
 	err := r.call("Info", func() (err error) {
 		state, err = r.cfg.App.Info(ctx, r.cfg.Network)
 		return err
 	})
+	r.health.begin("")
 	if err != nil && r.contradicted != nil { // an application that holds the refused block fails for that reason
-		return fmt.Errorf("%w; %w", r.contradicted, err)
+		return state, fmt.Errorf("%w; %w", r.contradicted, err)
 	}
 	if err != nil {
-		return err
+		return state, err
 	}
-	r.health.begin("")
+
 	if a, ok := r.cfg.App.(Abandoner); ok {
 		r.health.setUnanswered(a.Unanswered())
 	}
 	r.infoHeight = state.Height
-	if state.Hash = bytes.Clone(state.Hash); state.Height == 0 {
+	state.Hash = bytes.Clone(state.Hash)
+	if state.Height == 0 {
 		state.Hash = nil
 	}
-	// The ledger fetches blocks below its first one only if the application needs them now.
-	retain := min(max(min(state.Durable, state.Height)+1, r.cfg.Ledger.Base()), state.Height+1)
-	if s, _ := r.health.now(); s.started && s.failure == nil && s.height == state.Height && bytes.Equal(s.hash, state.Hash) {
-		r.cfg.Ledger.Retain(retain)
-		if s.doubted {
-			r.health.dispel()
+	return state, nil
+}
+
+// connect accepts a state that is new to the runner, or replaces it by a snapshot.
+func (r *Runner) connect(ctx context.Context, state app.State) error {
+	state, err := r.restoreIfNeeded(ctx, state)
+	if err != nil {
+		return err
+	}
+
+	if err := r.verify(ctx, state); err != nil {
+		_, isLack := errors.AsType[lackError](err)
+		switch isAhead := state.Height > r.cfg.Ledger.Tip().Height; {
+		case isAhead && state.Height == r.cfg.Trust: // a copy, for which the ledger may skip blocks that no neighbour has any more
+			r.retain(state.Height + 1)
+		case isAhead && r.isCaptured():
+			r.cfg.Ledger.Retain(0) // as in retainFor
+		case isLack, isAhead && state.Block != block.ID{}:
+			r.retain(r.firstNeeded(state))
 		}
-		if keep := r.cfg.Ledger.Keep(); keep != (ledger.Keep{}) && state.Durable == 0 && s.txs > 0 && !r.warnedOfKeep {
-			r.warnedOfKeep = true
-			r.cfg.Logger.Warn("no blocks are deleted, since the application reports no durable height", "keep", keep)
-		}
+		return err
+	}
+
+	r.retainFor(state)
+	if err := r.initChain(ctx, state); err != nil {
+		return err
+	}
+	r.lastRestore = restoreAttempt{}
+	r.health.connected(state.Height, state.Hash, r.cfg.Ledger.Tip().Height)
+
+	// A crash may have interrupted this state's snapshot, and an idle chain brings no other.
+	if id, err := r.blockID(state.Height); err == nil {
+		r.captureIfDue(certificate.State{Height: state.Height, Block: id, Hash: state.Hash})
+	}
+	return nil
+}
+
+// initChain initializes an empty ABCI application, if that had to wait until no snapshot was found.
+func (r *Runner) initChain(ctx context.Context, state app.State) error {
+	if state.Height > 0 || r.support() != transfer.OwnHeights {
 		return nil
 	}
-	err = r.verify(ctx, state)
-	_, isLack := errors.AsType[lackError](err)
-	switch isAhead := state.Height > r.cfg.Ledger.Tip().Height; {
-	case isAhead && state.Height == r.cfg.Trust: // a copy, for which the ledger may skip blocks that no neighbour has any more
-		r.cfg.Ledger.Retain(state.Height + 1)
-	case err == nil, isLack, isAhead && state.Block != block.ID{}:
-		r.cfg.Ledger.Retain(retain)
-	}
-	if err == nil {
-		r.health.connected(state.Height, state.Hash, r.cfg.Ledger.Tip().Height)
-	}
-	return err
+	return r.call("Info", func() error { return r.cfg.App.(transfer.Remote).InitChain(ctx, r.cfg.Network) })
 }
 
 // verify returns an error unless the application's state is known to follow from the ledger's blocks. The store then has a record of it,
@@ -183,6 +232,11 @@ func (r *Runner) lacksBlocks(height uint64) error {
 		"if this peer has deleted them (keep) and another still has them, stop this one and move its ledger away"
 	if progress := r.cfg.Backfill(); progress != "" {
 		remedy = progress
+	}
+	if err := r.lastRestore.err; err != nil {
+		remedy = err.Error() + "; " + remedy
+	} else if r.restoresAfterReset() {
+		remedy = r.RebuildAdvice() + "; or else: " + remedy
 	}
 	return lackError{fmt.Errorf("it needs the blocks from height %d on, and the ledger begins at %d; %s", height, r.cfg.Ledger.Base(), remedy)}
 }

@@ -59,6 +59,11 @@ type state struct {
 
 func (s *state) needsInfo() bool { return s.failure != nil || s.doubted }
 
+func (s *state) isRestoring() bool {
+	_, is := errors.AsType[Progress](s.failure)
+	return is
+}
+
 // broken returns an error if the application has failed or hangs, and so cannot be called.
 func (s *state) broken() error { return cmp.Or(s.failed(), s.hanging()) }
 
@@ -67,6 +72,8 @@ func (s *state) failed() error {
 	switch {
 	case s.stopped:
 		return errors.New("the node is stopping")
+	case s.isRestoring():
+		return s.failure
 	case s.cause != nil && s.cause.Error() != s.failure.Error():
 		return fmt.Errorf("the application does not work: %w; since then: %w", s.cause, s.failure)
 	case s.failure != nil:
@@ -152,6 +159,7 @@ type health struct {
 	tips         samples       // the next values of state.due
 	expectations samples       // those of state.expected
 	warnedAt     time.Time     // of the last failure in the log
+	progressAt   time.Time     // of the last Progress in the log
 	warned       string        // the last warning since the application was ready; "": none
 }
 
@@ -220,8 +228,33 @@ func (h *health) connected(height uint64, hash []byte, tip uint64) {
 	}
 }
 
-// fail records a failure of the loop.
+// suspend makes the application unavailable, and keeps an earlier reason for that.
+func (h *health) suspend(why error) {
+	h.update(func(s *state) { s.failure = cmp.Or(s.failure, why) })
+}
+
+// progress records how far a restore is, and logs that at intervals.
+func (h *health) progress(p Progress) {
+	isDue := false
+	h.update(func(s *state) {
+		s.failure = p
+		isDue = time.Since(h.progressAt) >= repeatInterval
+		if isDue {
+			h.progressAt = time.Now()
+		}
+	})
+	if isDue {
+		h.log.Info("the application needs a state", "progress", string(p))
+	}
+}
+
+// fail records why the loop cannot continue.
 func (h *health) fail(err error) {
+	if p, ok := errors.AsType[Progress](err); ok {
+		h.progress(p)
+		return
+	}
+
 	attrs := h.record(err, func(s *state) {
 		s.failure = err
 		s.failures++

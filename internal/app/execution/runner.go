@@ -10,7 +10,8 @@
 // and Query. Those two calls are the readers. Nothing else in the node waits for the gate, so an application that hangs
 // stops only itself.
 //
-// To follow a block, read loop.go (when it is executed), execute.go (its steps) and outcome.go (what is stored).
+// To follow a block, read loop.go (when it is executed), execute.go (its steps) and outcome.go (what is stored). An application's
+// start is in handshake.go and restore.go.
 package execution
 
 import (
@@ -70,10 +71,15 @@ type Runner struct {
 	replaced  replacements
 	blockCost atomic.Int64 // see BlockCost
 
+	snapshots  SnapshotConfig // zero: the runner uses none
+	neededFrom atomic.Uint64  // see NeededFrom
+
 	// The loop owns these.
 	turnEnd      time.Time // until when it may keep the gate; zero: it does not hold the gate
 	contradicted error     // why the last block was not committed, if its outcome contradicts the stored one
 	refused      refusedBlock
+	captures     captures
+	lastRestore  restoreAttempt
 	keptAt       uint64 // the height of the record that precedesKeptRecords has last found
 	infoHeight   uint64 // the application's height at the last Info
 	prunedBelow  uint64 // the argument of the last Store.Prune
@@ -85,6 +91,7 @@ func New(cfg Config) *Runner {
 	r := &Runner{cfg: cfg, health: newHealth(cfg.Logger), refused: refusedBlock{path: cfg.RefusedFile}}
 	r.calls, r.endCalls = context.WithCancel(context.Background())
 	r.gate = &gate{conditions: r.conditions, queues: map[queueKey]*queue{}, rests: newRests()}
+	r.captures.writing = make(chan struct{}, 1)
 
 	cfg.Ledger.Retain(cfg.Ledger.Base())
 	return r
@@ -109,6 +116,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		r.health.stop()
 		r.gate.lock(context.Background()) // waits for the last readers; it fails only by its context
 		rechecking.Wait()
+		r.captures.end()
 		close(callsEnded)
 	}()
 

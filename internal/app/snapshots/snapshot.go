@@ -28,6 +28,8 @@ type Snapshot struct {
 	store *Store
 	dir   string
 
+	signing sync.Mutex // held while the signatures are written
+
 	mu          sync.Mutex
 	has         []bool // by chunk: its file exists, and is not known to be damaged
 	signed      Signed
@@ -70,8 +72,10 @@ func (s *Snapshot) Signed() Signed {
 	return s.signed
 }
 
-// SetSigned replaces the stored signatures. Its calls must not overlap.
+// SetSigned replaces the stored signatures.
 func (s *Snapshot) SetSigned(signed Signed) error {
+	s.signing.Lock()
+	defer s.signing.Unlock()
 	if err := writeSigned(s.dir, signed); err != nil {
 		return err
 	}

@@ -1,6 +1,3 @@
-// Package statesync takes snapshots of an application's state, has them certified, and finds one for an application that needs it.
-//
-// This package is for contributors.
 package statesync
 
 import (

@@ -37,6 +37,8 @@ type App struct {
 	lost       bool // it has restarted since the last Info
 	wrongFrom  uint64
 	violations []error
+
+	isHalfRestored bool // see Snapshotting
 }
 
 // SetHook sets a function that is called at the start of each method, with the method's name, and at the point "Committed" at the end
@@ -59,6 +61,9 @@ func (a *App) Restart(height uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.down, a.lost, a.states = false, true, a.states[:min(height, uint64(len(a.states)))]
+	if a.last().Height == 0 { // also below a restored state
+		a.states, a.isHalfRestored = nil, false
+	}
 }
 
 // Diverge makes the hashes wrong from a height on. Zero corrects the fault, for the blocks that are executed afterwards.
@@ -104,7 +109,11 @@ func (a *App) at(ctx context.Context, point string, do func()) error {
 	if a.down || a.lost && point != "Info" {
 		return errors.New("connection refused")
 	}
-	if isStaged := a.staged != nil; point != "Info" && point != "Committed" && point != "Recheck" && isStaged != (point == "Commit") {
+	if a.isHalfRestored && !slices.Contains([]string{"Info", "Restore", "Restoring"}, point) {
+		a.violations = append(a.violations, fmt.Errorf("%s at height %d, after an interrupted restore", point, height))
+	}
+	isOrdered := !slices.Contains([]string{"Info", "Committed", "Recheck", "Write"}, point)
+	if isStaged := a.staged != nil; isOrdered && isStaged != (point == "Commit") {
 		a.violations = append(a.violations, fmt.Errorf("%s at height %d, with an executed block: %v", point, height, isStaged))
 		return errors.New("calls are out of order")
 	}

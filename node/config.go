@@ -300,7 +300,7 @@ func (c Config) validate() error {
 	if c.SnapshotInterval != 0 && c.SnapshotInterval < time.Second {
 		return fmt.Errorf("snapshot_interval %v: want at least 1s, or 0 for no snapshots", c.SnapshotInterval)
 	}
-	if err := cmp.Or(CheckTags(c.Tags), api.CheckHosts(c.APIHosts), access.Settings(c.APIAccess).Check()); err != nil {
+	if err := cmp.Or(c.validateSnapshots(), CheckTags(c.Tags), api.CheckHosts(c.APIHosts), access.Settings(c.APIAccess).Check()); err != nil {
 		return err
 	}
 	if c.API != "" {

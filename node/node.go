@@ -20,6 +20,7 @@ import (
 	"grapevine/internal/api/gateway"
 	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/execution"
+	"grapevine/internal/app/statesync"
 	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
@@ -45,6 +46,7 @@ type Node struct {
 	// The application.
 	app        *execution.Runner  // nil: this node has no application
 	comparison *stateComparison   // nil if app is
+	snapshots  *statesync.Keeper  // nil without an application or a data directory
 	gateway    *gateway.Gateway   // nil: this node has none
 	exchange   *exchange.Exchange // also without an application
 	shares     shares
@@ -135,6 +137,7 @@ func (n *Node) openParts() error {
 		n.openHost,
 		n.openDriver,
 		func() error { return openExchange(n) },
+		func() error { return openSnapshots(n) },
 		n.openOrderer,
 		n.openGateway,
 		n.addMetrics,

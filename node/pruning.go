@@ -20,7 +20,7 @@ func (n *Node) pruneLedger(ctx context.Context) error {
 		n.ledger.SetKeep(keep)
 		var due <-chan time.Time // nil while everything is kept
 		if keep != (ledger.Keep{}) {
-			err := n.ledger.Prune(time.Now(), n.undelivered())
+			err := n.ledger.Prune(time.Now(), n.keepFrom())
 			if err != nil && !failed && !errors.Is(err, ledger.ErrClosed) {
 				n.cfg.Logger.Error("cannot delete old blocks", "keep", keep, "err", err)
 			}
@@ -36,12 +36,16 @@ func (n *Node) pruneLedger(ctx context.Context) error {
 	}
 }
 
-// undelivered returns the lowest height whose block must not be deleted, since OnBlock has not had it.
-func (n *Node) undelivered() uint64 {
-	if n.cfg.OnBlock == nil {
-		return math.MaxUint64
+// keepFrom returns the lowest height whose block must not be deleted, since OnBlock has not had it, or a snapshot needs it.
+func (n *Node) keepFrom() uint64 {
+	height := uint64(math.MaxUint64)
+	if n.cfg.OnBlock != nil {
+		height = n.delivered.Load() + 1
 	}
-	return n.delivered.Load() + 1
+	if n.snapshots != nil {
+		height = min(height, n.snapshots.KeepFrom())
+	}
+	return height
 }
 
 // SetKeep replaces Config.Keep while the node is running.
@@ -53,4 +57,4 @@ func (n *Node) SetKeep(k ledger.Keep) {
 }
 
 // PruneNow deletes what k does not keep, once. Config.Keep continues to apply.
-func (n *Node) PruneNow(k ledger.Keep) error { return n.ledger.PruneTo(k, time.Now(), n.undelivered()) }
+func (n *Node) PruneNow(k ledger.Keep) error { return n.ledger.PruneTo(k, time.Now(), n.keepFrom()) }

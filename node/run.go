@@ -148,6 +148,9 @@ func (n *Node) startParts(part func(name string, run func(context.Context) error
 		part("comparison", n.comparison.run)
 		part("back-pressure", func(ctx context.Context) error { return n.pressure.run(ctx, n.app) })
 	}
+	if n.snapshots != nil {
+		part("snapshots", n.snapshots.Run)
+	}
 	if n.gateway != nil {
 		part("gateway", n.gateway.Run)
 	}

@@ -1,0 +1,24 @@
+package node
+
+import (
+	"testing"
+
+	"grapevine/block"
+	"grapevine/internal/app/statesync"
+	"grapevine/ledger"
+)
+
+// SnapshotStatus returns the status of a node's snapshots.
+func SnapshotStatus(n *Node) statesync.Status { return n.snapshots.Status() }
+
+// FillSnapshotDisk makes snapshots see a disk with little more room than the ledger needs, while isFull returns true.
+func FillSnapshotDisk(t *testing.T, isFull func() bool) {
+	t.Cleanup(func() { diskSpace = ledger.DiskSpace })
+	diskSpace = func(dir string, limits block.Limits) (free, needed uint64, err error) {
+		free, needed, err = ledger.DiskSpace(dir, limits)
+		if isFull() {
+			free = needed + 100<<20
+		}
+		return free, needed, err
+	}
+}

@@ -1,0 +1,96 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination"
+	"grapevine/internal/app/execution"
+	"grapevine/internal/app/snapshots"
+	"grapevine/internal/app/statesync"
+	"grapevine/internal/files/homefile"
+	"grapevine/ledger"
+)
+
+// minSnapshotInterval is the least Config.SnapshotInterval.
+const minSnapshotInterval = time.Second
+
+func (c Config) validateSnapshots() error {
+	if c.SnapshotInterval != 0 && c.SnapshotInterval < minSnapshotInterval {
+		return fmt.Errorf("snapshot_interval %v: want at least %v, or 0 for no snapshots", c.SnapshotInterval, minSnapshotInterval)
+	}
+	if c.wantsSnapshots() && c.App != nil && c.Dir == "" {
+		return errors.New("node: snapshots need a data directory: set Config.Dir, or neither SnapshotInterval nor AppSnapshot")
+	}
+	return nil
+}
+
+func (c Config) wantsSnapshots() bool { return c.SnapshotInterval > 0 || c.AppSnapshot != block.ID{} }
+
+// openSnapshots opens the application's snapshots. It does so even if the node takes none, since stored ones remain restorable.
+func openSnapshots(n *Node) error {
+	if n.app == nil || n.cfg.Dir == "" {
+		return nil
+	}
+
+	dir := n.path(homefile.Snapshots)
+	store, damage := snapshots.Open(dir, func(bytes int64) error { return n.checkSnapshotSpace(dir, bytes) })
+	if err := errors.Join(damage, store.RemoveLeftovers()); err != nil {
+		n.log.Warn("a stored snapshot is damaged", "err", err)
+	}
+
+	n.snapshots = statesync.New(statesync.Config{
+		Key:        n.cfg.Key,
+		App:        n.cfg.App,
+		Runner:     n.app,
+		Ledger:     n.ledger,
+		Store:      store,
+		Peers:      n.exchange,
+		Interval:   n.cfg.SnapshotInterval,
+		Vouched:    n.cfg.AppSnapshot,
+		IsCaughtUp: n.catchup.isAtNetworkHeight,
+		Backfilled: func() uint64 { return n.driver.Backfill().Height },
+		Logger:     n.log,
+	})
+	n.exchange.Holder = n.snapshots.Holder()
+	n.app.UseSnapshots(execution.SnapshotConfig{
+		Keeper:        n.snapshots,
+		IsOn:          n.cfg.SnapshotInterval > 0,
+		PrefersReplay: !n.cfg.wantsSnapshots(),
+		MarkerFile:    n.path(homefile.Restoring),
+	})
+	return nil
+}
+
+// snapshotMargin is the disk space that snapshots leave free besides the ledger's minimum, below which the node would end.
+const snapshotMargin = 256 << 20
+
+// diskSpace is ledger.DiskSpace, except in tests.
+var diskSpace = ledger.DiskSpace
+
+// checkSnapshotSpace returns an error unless a directory has room for another chunk.
+func (v *view) checkSnapshotSpace(dir string, bytes int64) error {
+	free, forLedger, err := diskSpace(dir, v.rules().Limits)
+	if err != nil {
+		return fmt.Errorf("reading the free disk space of %s: %w", dir, err)
+	}
+	if reserved := forLedger + snapshotMargin; free < reserved+uint64(bytes) {
+		return fmt.Errorf("the disk is full: %d MiB are free below %s, and snapshots leave %d for the ledger: make room",
+			free>>20, dir, reserved>>20)
+	}
+	return nil
+}
+
+// isAtNetworkHeight is stricter than notCaughtUp: it tolerates no gap on an idle or short chain, and it becomes false again.
+func (w *catchupWatch) isAtNetworkHeight() bool {
+	if w.notCaughtUp() != nil || w.driver.CatchupError() != nil {
+		return false
+	}
+
+	now, tip := time.Now(), w.ledger.Tip()
+	target, isKnown := w.chainHeight(now, tip.Height)
+	isTipNew := now.Sub(time.Unix(0, tip.TimeNano)).Abs() <= maxTipAge
+	return isKnown && tip.Height >= target || isTipNew && tip.Height > dissemination.CatchupGap
+}

@@ -30,9 +30,11 @@ type requests struct {
 	bytesIn, bytesOut prometheus.Counter
 }
 
-// StateRequests makes a host speak the protocol state/1, and returns its streams. Package node calls it once, before Run.
-// Other programs have no use for it.
-func StateRequests(h *Host) request.Network {
+func init() {
+	request.NetworkOf = func(host any) request.Network { return newRequests(host.(*Host)) }
+}
+
+func newRequests(h *Host) *requests {
 	r := &requests{
 		host:     h,
 		protocol: protocol.ID(prefix(h.cfg.Network.ID) + "state/1"),

@@ -16,14 +16,25 @@ import (
 const (
 	maxParallel = 4
 
-	window       = 5 * time.Second  // over which a rate is measured
-	longWait     = 20 * time.Second // for the rest of a chunk: beyond it, a source of unknown rate is worth a try
-	rateLifetime = time.Minute      // doubles with each replacement of the source, so that the tries end on a slow link
+	window       = 5 * time.Second // over which a rate is measured
+	rateLifetime = time.Minute
+	slowFactor   = 3 // a source is slow if another one is so many times as fast
+
+	// A source that has never been asked gets the next chunk at this interval, since all preferred ones may be slow.
+	scoutEvery = 10 * time.Second
+	// A transfer that needs longer than longWait is given up for a source of unknown rate. On a slow link that is in vain, so such
+	// trials discard at most a part of the download's bytes.
+	longWait      = 20 * time.Second
+	trialsPart    = 8
+	minTrialBytes = 1 << 20
 
 	firstRetry   = time.Second // doubles with each strike
-	maxStrikes   = 6           // since the source's last chunk
 	stallStrikes = 3
-	maxRefusals  = 16 // since the source's last chunk
+
+	// A source is dropped after so many faults since its last chunk.
+	maxStrikes      = 6
+	maxRefusals     = 16
+	maxReplacements = 8
 )
 
 // Chunk is a chunk that is missing.
@@ -51,11 +62,15 @@ type Start struct{ Source, Index int }
 type Schedule struct {
 	pending []Chunk
 	sources []*source
+
+	trialBytes int64     // that trials may still discard
+	scoutAt    time.Time // zero before the first step
 }
 
 type source struct {
 	number   int
 	transfer *transfer // nil: it is idle
+	wasAsked bool
 
 	strikes  int
 	refusals int
@@ -79,7 +94,10 @@ type transfer struct {
 
 // New returns the schedule for some chunks and a number of sources.
 func New(missing []Chunk, sources int) *Schedule {
-	s := &Schedule{pending: slices.Clone(missing)}
+	s := &Schedule{pending: slices.Clone(missing), trialBytes: minTrialBytes}
+	for _, chunk := range missing {
+		s.trialBytes += chunk.Size / trialsPart
+	}
 	for number := range sources {
 		s.sources = append(s.sources, &source{number: number, lacks: map[int]bool{}})
 	}
@@ -146,7 +164,11 @@ func (s *Schedule) start(now time.Time) (starts []Start) {
 		}
 	}
 
-	for _, src := range s.available(now) {
+	if free == 0 {
+		return nil
+	}
+
+	for _, src := range s.scoutFirst(now, s.available(now)) {
 		i := slices.IndexFunc(s.pending, src.mayHave)
 		if i < 0 || len(starts) == free {
 			continue
@@ -154,26 +176,43 @@ func (s *Schedule) start(now time.Time) (starts []Start) {
 		chunk := s.pending[i]
 		s.pending = slices.Delete(s.pending, i, i+1)
 		src.transfer = &transfer{chunk: chunk, began: now, windowBegan: now}
+		src.wasAsked = true
 		starts = append(starts, Start{src.number, chunk.Index})
 	}
 	return starts
 }
 
-// available returns the sources that can be asked now, by preference. Those that were replaced come last, the fastest first.
+// scoutFirst moves a source that has never been asked to the front, if that is due.
+func (s *Schedule) scoutFirst(now time.Time, sources []*source) []*source {
+	i := slices.IndexFunc(sources, func(src *source) bool { return !src.wasAsked })
+	if i < 0 || now.Before(s.scoutAt) {
+		return sources
+	}
+	s.scoutAt = now.Add(scoutEvery)
+	return slices.Concat(sources[i:i+1], sources[:i], sources[i+1:])
+}
+
+// available returns the sources that can be asked now: first those with the fewest faults, by preference, and last the slow ones, by rate.
 func (s *Schedule) available(now time.Time) []*source {
+	best := 0.0
+	for _, src := range s.sources {
+		if src.hasRate(now) {
+			best = max(best, src.rate)
+		}
+	}
+
 	var good, slow []*source
 	for _, src := range s.sources {
 		switch {
 		case src.transfer != nil || src.isDropped() || now.Before(src.retryAt):
-		case src.replacements > 0 && now.Before(src.rateExpires):
+		case src.hasRate(now) && (src.replacements > 0 || src.rate*slowFactor < best):
 			slow = append(slow, src)
 		default:
 			good = append(good, src)
 		}
 	}
 
-	// A rate that has expired must not put its source before one that has never had a chance.
-	slices.SortStableFunc(good, func(a, b *source) int { return cmp.Compare(a.replacements+a.strikes, b.replacements+b.strikes) })
+	slices.SortStableFunc(good, func(a, b *source) int { return cmp.Compare(a.faults(), b.faults()) })
 	slices.SortStableFunc(slow, func(a, b *source) int { return cmp.Compare(b.rate, a.rate) })
 	return append(good, slow...)
 }
@@ -187,37 +226,50 @@ func (s *Schedule) review(now time.Time, src *source) bool {
 	src.measure(now, t.received-t.beforeWindow, t.windowBegan)
 	t.windowBegan, t.beforeWindow = now, t.received
 
-	secondsLeft := float64(t.chunk.Size-t.received) / src.rate
+	t.successor = s.chooseSuccessor(now, t, src.rate)
+	return t.successor != nil
+}
+
+// chooseSuccessor returns a source that may send a whole chunk well before a transfer has sent the rest, or nil.
+func (s *Schedule) chooseSuccessor(now time.Time, t *transfer, rate float64) *source {
+	secondsLeft := float64(t.chunk.Size-t.received) / rate
+	// Bytes count at the present rate, so that a source cannot use up the trials by a fast beginning.
+	discarded := min(t.received, int64(rate*now.Sub(t.began).Seconds()))
+	isWorthATrial := secondsLeft > longWait.Seconds() && discarded <= s.trialBytes
+
 	for _, other := range s.available(now) {
-		if other.mayHave(t.chunk) && !s.isSuccessor(other) && other.mayBeat(now, t.chunk, secondsLeft) {
-			t.successor = other
-			return true
+		switch {
+		case !other.mayHave(t.chunk) || s.isSuccessor(other):
+		case other.hasRate(now):
+			if float64(t.chunk.Size)/other.rate < secondsLeft/2 {
+				return other
+			}
+		case isWorthATrial:
+			s.trialBytes -= discarded
+			return other
 		}
 	}
-	return false
+	return nil
 }
 
 func (s *Schedule) isSuccessor(src *source) bool {
 	return slices.ContainsFunc(s.sources, func(other *source) bool { return other.transfer != nil && other.transfer.successor == src })
 }
 
-// mayBeat reports whether the source is likely to send a whole chunk well before another one has sent the rest.
-func (src *source) mayBeat(now time.Time, chunk Chunk, secondsLeft float64) bool {
-	if now.Before(src.rateExpires) {
-		return float64(chunk.Size)/src.rate < secondsLeft/2
-	}
-	return secondsLeft > longWait.Seconds()
-}
+func (src *source) hasRate(now time.Time) bool { return now.Before(src.rateExpires) }
+
+func (src *source) faults() int { return src.replacements + src.strikes }
 
 func (src *source) mayHave(chunk Chunk) bool { return !src.lacks[chunk.Index] }
 
-func (src *source) isDropped() bool { return src.strikes >= maxStrikes || src.refusals >= maxRefusals }
+func (src *source) isDropped() bool {
+	return src.strikes >= maxStrikes || src.refusals >= maxRefusals || src.replacements >= maxReplacements
+}
 
 func (src *source) measure(now time.Time, bytes int64, since time.Time) {
-	const maxDoublings = 10
 	took := max(now.Sub(since), time.Millisecond)
 	src.rate = float64(max(bytes, 1)) / took.Seconds()
-	src.rateExpires = now.Add(rateLifetime << min(src.replacements, maxDoublings))
+	src.rateExpires = now.Add(rateLifetime)
 }
 
 func (src *source) strike(now time.Time, strikes int) {

@@ -16,6 +16,10 @@ import (
 // ErrUnsupported is matched if a member does not have the protocol.
 var ErrUnsupported = errors.New("its release is too old")
 
+// NetworkOf makes a *p2p.Host speak the protocol. It must be called once, before the host runs. Package p2p sets it, and so keeps
+// the protocol out of its public interface.
+var NetworkOf func(host any) Network
+
 // Network opens and accepts streams. It is safe for concurrent use.
 type Network interface {
 	// Neighbours returns the admitted neighbours.

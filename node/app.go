@@ -129,6 +129,7 @@ func (a apiApp) Status() *apipb.AppStatus {
 	status := &apipb.AppStatus{
 		Height: s.Height, Hash: fmt.Sprintf("%x", s.Hash), ComparedAt: v.Compared, Agreeing: uint32(v.Agreeing),
 		Differing: v.Differing[:min(len(v.Differing), maxDiffering)],
+		Snapshots: snapshotStatus(a.n.snapshots),
 	}
 	if s.Problem != nil {
 		status.Problem = s.Problem.Error()

@@ -44,6 +44,7 @@ func (n *Node) addMetrics() error {
 	n.metrics.MustRegister(n.healthMetrics()...)
 	if n.app != nil {
 		n.metrics.MustRegister(n.appMetrics()...)
+		n.metrics.MustRegister(snapshotMetrics(n)...)
 	}
 	for _, c := range []prometheus.Collector{collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})} {
 		_ = n.cfg.Registry.Register(c) // fails if the embedding program has already registered these metrics

@@ -12,6 +12,7 @@ import (
 	"grapevine/api"
 	"grapevine/cmd/internal/cli"
 	"grapevine/internal/admin/change"
+	"grapevine/node"
 	"grapevine/testnet/local"
 )
 
@@ -106,6 +107,10 @@ func (p *proposal) run(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	if err := c.Check(cmd.Context(), client, current); err != nil {
+		return err
+	}
+	const versionCertificates = node.VersionBlockRules // the same release has brought both
+	if err := c.WarnOfCertifiers(cmd.Context(), client, current, versionCertificates, cmd.ErrOrStderr()); err != nil {
 		return err
 	}
 	if err := c.SignWith(append(keys, p.steps.newKeys...), current.Rules); err != nil {

@@ -64,7 +64,7 @@ func statusTable(w io.Writer, s *apipb.GetStatusResponse) {
 	for _, row := range slices.Concat(identity, orderingRows(s), [][2]string{
 		{"ready", shortLines(ready)},
 		{"height", fmt.Sprint(s.Height)},
-	}, appRows(s.App), [][2]string{
+	}, appRows(s.App), snapshotRows(s.App.GetSnapshots()), [][2]string{
 		{"tip", s.TipId},
 		{"tip time", s.TipTime},
 		{"base", baseText(s)},

@@ -33,6 +33,7 @@ func checkApp(ctx context.Context, p Peer, s state) (lines Lines) {
 	switch {
 	case s.status.GetApp() != nil:
 		lines.addAppStatus(p.AppAddress, s.status.App, s.height)
+		lines.addSnapshots(s.status.App.Snapshots)
 	case p.AppAddress == "" && homefile.Exists(p.Dir, homefile.ABCINotes):
 		lines.add(Warn, topic, "the setting app", "it is empty, but this peer has had an application",
 			"set app, unless the peer is to execute no more blocks")
@@ -83,5 +84,23 @@ func (all *Lines) addAppStatus(addr string, app *apipb.AppStatus, height uint64)
 			"if the gap does not shrink, the application is too slow for the load")
 	default:
 		all.pass(topic, tried, fmt.Sprintf("height %d", app.Height))
+	}
+}
+
+// addSnapshots reports whether a running peer's snapshots are certified. One period without a certificate is normal, while they are written.
+func (all *Lines) addSnapshots(s *apipb.AppSnapshots) {
+	const topic = "application"
+	const tried = "its snapshots"
+	switch {
+	case s.GetUncertified() > 1:
+		var missing []string
+		for _, m := range s.Missing {
+			missing = append(missing, m.PeerId+" ("+m.Reason+")")
+		}
+		cause := cmp.Or(s.Problem, join(missing), "the newest is not finished")
+		all.add(Warn, topic, tried, fmt.Sprintf("the last %d periods have no certificate: %s", s.Uncertified, cause),
+			fmt.Sprintf("correct that; the orderers need this release, the same application, and snapshot_interval = %q", time.Duration(s.Interval)))
+	case s.GetHeight() > 0:
+		all.pass(topic, tried, fmt.Sprintf("height %d is certified", s.Height))
 	}
 }

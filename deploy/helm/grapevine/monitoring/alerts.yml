@@ -107,6 +107,14 @@ groups:
           summary: "{{ $value }} members report another state or other results of the application than {{ $labels.instance }}"
           description: Its status names them. See "Replicas that diverge" in docs/applications.md.
 
+      - alert: GrapevineSnapshotsUncertified
+        expr: grapevine_app_snapshot_uncertified_periods{job=~"grapevine.*"} >= 2
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no certified snapshot of the last {{ $value }} periods, so its ledger grows"
+          description: Its status names the problem, or the orderers that have not signed. See docs/snapshots.md.
+
       - alert: GrapevineCertificateExpires
         expr: (grapevine_api_certificate_expiry_timestamp_seconds{job=~"grapevine.*"} > 0) - time() < 14 * 86400
         for: 10m

@@ -1,0 +1,19 @@
+# For promtool test rules. Peer a has two uncertified periods from minute 5 to minute 25, and peer b is always writing its snapshot.
+rule_files: [../helm/grapevine/monitoring/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: grapevine_app_snapshot_uncertified_periods{job="grapevine", instance="a"}
+        values: 1x4 2x20 0x5
+      - series: grapevine_app_snapshot_uncertified_periods{job="grapevine", instance="b"}
+        values: 1x30
+    alert_rule_test:
+      - {alertname: GrapevineSnapshotsUncertified, eval_time: 19m}
+      - alertname: GrapevineSnapshotsUncertified
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: grapevine, instance: a}
+            exp_annotations:
+              summary: a has no certified snapshot of the last 2 periods, so its ledger grows
+              description: Its status names the problem, or the orderers that have not signed. See docs/snapshots.md.
+      - {alertname: GrapevineSnapshotsUncertified, eval_time: 26m}

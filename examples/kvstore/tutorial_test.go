@@ -8,7 +8,12 @@ import (
 
 // scripts/soak.sh --manual runs the tutorial's commands.
 func TestTutorialHasThisProgram(t *testing.T) {
-	program, err := os.ReadFile("main.go")
+	wantInTutorial(t, "main.go")
+	wantInTutorial(t, "snapshot.go")
+}
+
+func wantInTutorial(t *testing.T, file string) {
+	program, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -17,9 +22,9 @@ func TestTutorialHasThisProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(page), "```go\n"+string(program)+"```\n") {
-		t.Error("docs/tutorial.md differs from main.go: copy the program into its Go block")
+		t.Errorf("docs/tutorial.md differs from %s: copy the file into its Go block", file)
 	}
 	if lines := strings.Count(string(program), "\n"); lines > 150 {
-		t.Errorf("the program has %d lines: want at most 150", lines)
+		t.Errorf("%s has %d lines: want at most 150", file, lines)
 	}
 }

@@ -9,8 +9,14 @@ prints() {
 	for text; do grep -Eq "$text" out || { echo "the output lacks: $text" && return 1; }; done
 }
 
+# go_block N prints the page's Go block with that number.
+go_block() {
+	awk -v want="$1" '/^```/ { inside = $0 == "```go" && ++seen == want; next } inside' "$ROOT/docs/tutorial.md"
+}
+
 run docs/tutorial.md#create-a-module 1
-awk '/^```/ { inside = $0 == "```go"; next } inside' "$ROOT/docs/tutorial.md" >main.go
+go_block 1 >main.go
+go_block 2 >snapshot.go
 run docs/tutorial.md#run-it-on-four-peers 1
 {
 run docs/tutorial.md#run-it-on-four-peers 2
@@ -32,11 +38,12 @@ run docs/tutorial.md#run-it-on-four-peers 5
 } >out 2>&1 || code=$?
 prints 'code 1: want "set KEY VALUE"'
 ((code != 0))
+run docs/tutorial.md#rehearse-a-restore 1
 {
-run docs/tutorial.md#kill-a-replica 1
+run docs/tutorial.md#rehearse-a-restore 2
 } >out
-prints 'data +large' 'application +height 4, hash'
+prints 'state restored' 'data +green' 'data +large' 'application +height 5, hash'
 {
-run docs/tutorial.md#kill-a-replica 2
+run docs/tutorial.md#rehearse-a-restore 3
 } >out
 prints 'serving at tcp://' '4 stopped'

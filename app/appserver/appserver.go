@@ -22,6 +22,9 @@ import (
 //
 // The application may outlive the peer, so its Info must discard a block that was executed and not committed, also if its state is only
 // in memory. Whoever can connect controls the application: use a loopback address or a Unix socket.
+//
+// If the application is an app.Snapshotter, the peer can take and restore its snapshots. When the peer goes away, its views are cancelled
+// and released, and the reader of a running Restore returns an error other than io.EOF.
 func Serve(ctx context.Context, address string, a app.Application) error {
 	network, addr, err := abci.ParseAddress(address)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"grapevine/api"
+	"grapevine/api/apipb"
 	"grapevine/block/sig"
 	"grapevine/client"
 	"grapevine/testnet/local"
@@ -61,7 +62,7 @@ type process struct {
 }
 
 func (p *process) start(t *testing.T) {
-	log, err := os.OpenFile(p.log, os.O_WRONLY|os.O_APPEND, 0)
+	log, err := os.OpenFile(p.log, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	must(t, err)
 	p.running = p.command()
 	p.running.Stdout, p.running.Stderr = log, log
@@ -85,6 +86,7 @@ type replica struct {
 
 type killer struct {
 	*sdkChain
+	appFlags string // besides startFlags
 	replicas []replica
 	hashes   map[uint64]string // the first that a replica has reported for each height
 	height   uint64            // the greatest of these
@@ -98,7 +100,7 @@ func (k *killer) newReplica(p local.Peer) replica {
 	r := replica{
 		p, &process{log: p.Log(), command: func() *exec.Cmd { return exec.CommandContext(k.ctx, binary, "start", "--home", p.Home) }},
 		&process{log: p.App.Log(), command: func() *exec.Cmd {
-			return k.command(p.App.Dir, strings.Fields("start --with-comet=false --address "+p.App.Address+" "+startFlags)...)
+			return k.command(p.App.Dir, strings.Fields("start --with-comet=false --address "+p.App.Address+" "+startFlags+" "+k.appFlags)...)
 		}},
 	}
 	r.app.start(k.t)
@@ -168,22 +170,32 @@ func (k *killer) awaitListening(r replica) {
 	})
 }
 
+// checkedStatus returns a replica's status, and compares its hash with those of the others.
+func (k *killer) checkedStatus(r replica) (*apipb.GetStatusResponse, error) {
+	c := api.Dial(r.API)
+	defer c.Close()
+	s, err := c.Status(k.ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	if other := k.hashes[s.App.Height]; s.App.DivergedAt > 0 || other != "" && other != s.App.Hash {
+		k.t.Fatalf("%s has a wrong state: %v, and another replica had the hash %s", r.Name(), s.App, other)
+	}
+	k.hashes[s.App.Height], k.height = s.App.Hash, max(k.height, s.App.Height)
+	return s, nil
+}
+
 // awaitHeight waits until a replica is ready at a height. It applies the remedy that the peer names, at most once, and reports whether it has.
 func (k *killer) awaitHeight(r replica, height uint64) (isRemedied bool) {
 	eventually(k.ctx, k.t, func() error {
 		if k.t.Failed() {
 			k.t.FailNow()
 		}
-		c := api.Dial(r.API)
-		defer c.Close()
-		s, err := c.Status(k.ctx)
+		s, err := k.checkedStatus(r)
 		if err != nil {
 			return err
 		}
-		if other := k.hashes[s.App.Height]; s.App.DivergedAt > 0 || other != "" && other != s.App.Hash {
-			k.t.Fatalf("%s has a wrong state: %v, and another replica had the hash %s", r.Name(), s.App, other)
-		}
-		k.hashes[s.App.Height], k.height = s.App.Hash, max(k.height, s.App.Height)
 		if strings.Contains(s.App.Problem, "restart the application while the peer is running") && !isRemedied {
 			isRemedied = true
 			end(syscall.SIGTERM, r.app)

@@ -20,6 +20,7 @@ import (
 	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
+	"grapevine/proof"
 )
 
 // ErrStopping is the error of Config.Submit while the node stops. Clients get the code unavailable, and can turn to another node.
@@ -74,6 +75,9 @@ type Config struct {
 	TrackTxs func(txs []block.ID)
 	// App serves results and queries. Optional.
 	App Application
+	// ProveState and ProveResult return verified proofs of the state after a block, and of a transaction's result. Optional.
+	ProveState  func(ctx context.Context, height uint64) (*proof.Result, error)
+	ProveResult func(ctx context.Context, place ledger.Place) (*proof.Result, error)
 	// SetTags removes some tags of the node, then sets some, and returns all of them. An error means that the result is invalid. Optional.
 	SetTags func(set map[string]string, remove []string) (map[string]string, error)
 	// StepDown makes the node hand over its role as the leader, and returns the new leader. Optional.

@@ -54,6 +54,7 @@ func (s *Server) handlePages(mux *router, n *node) {
 	mux.HandleFunc("GET /v1/txs/{id}/proof", page(s, func(ctx context.Context, r *http.Request) (*apipb.GetTxProofResponse, error) {
 		return callMethod(ctx, n.GetTxProof, &apipb.GetTxProofRequest{Id: r.PathValue("id")}, checkQuery(r))
 	}))
+	s.handleResultProofs(mux, n)
 	mux.HandleFunc("POST /v1/txs", page(s, func(ctx context.Context, r *http.Request) (*apipb.SubmitTxsResponse, error) {
 		req, err := submitRequest(r)
 		return callMethod(ctx, n.SubmitTxs, req, err)
@@ -75,7 +76,7 @@ func (s *Server) handlePages(mux *router, n *node) {
 			return
 		}
 		s.refuse(w, r, connect.NewError(connect.CodeNotFound, fmt.Errorf(
-			"no page %s %s: there are / for browsers, /v1/status, /v1/members, /v1/members/{peer}, /v1/network, /v1/rules, /v1/blocks?from=HEIGHT, /v1/blocks/{block}, /v1/txs?from=HEIGHT, /v1/txs/{id}, /v1/txs/{id}/proof, POST /v1/txs, /v1/query, /v1/events, POST /v1/events, /v1/arrivals, /metrics, /healthz and /readyz", r.Method, r.URL.Path)))
+			"no page %s %s: there are / for browsers, /v1/status, /v1/members, /v1/members/{peer}, /v1/network, /v1/rules, /v1/blocks?from=HEIGHT, /v1/blocks/{block}, /v1/blocks/{block}/certificate, /v1/txs?from=HEIGHT, /v1/txs/{id}, /v1/txs/{id}/proof, /v1/txs/{id}/result-proof, POST /v1/txs, /v1/query, /v1/events, POST /v1/events, /v1/arrivals, /metrics, /healthz and /readyz", r.Method, r.URL.Path)))
 	})
 }
 

@@ -15,14 +15,7 @@ import (
 
 // GetTxProof implements apipbconnect.NodeHandler.
 func (n *node) GetTxProof(ctx context.Context, req *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error) {
-	id, err := n.completeID("transaction", req.Msg.Id, n.cfg.Ledger.TxID)
-	if err != nil {
-		return nil, err
-	}
-	place, err := n.cfg.Ledger.FindTx(id)
-	if errors.Is(err, ledger.ErrNotFound) {
-		return nil, n.notCommitted(id)
-	}
+	place, err := n.placeOf(req.Msg.Id)
 	if err != nil {
 		return nil, err
 	}
@@ -39,6 +32,19 @@ func (n *node) GetTxProof(ctx context.Context, req *connect.Request[apipb.GetTxP
 		return nil, err
 	}
 	return connect.NewResponse(&apipb.GetTxProofResponse{Proof: p.Encode()}), nil
+}
+
+// placeOf finds the committed transaction with an ID, or with the prefix of one.
+func (n *node) placeOf(text string) (ledger.Place, error) {
+	id, err := n.completeID("transaction", text, n.cfg.Ledger.TxID)
+	if err != nil {
+		return ledger.Place{}, err
+	}
+	place, err := n.cfg.Ledger.FindTx(id)
+	if errors.Is(err, ledger.ErrNotFound) {
+		return ledger.Place{}, n.notCommitted(id)
+	}
+	return place, err
 }
 
 // notCommitted returns the error for the proof of a transaction that is in no block.

@@ -31,6 +31,11 @@ var scopes = map[string]access.Scope{
 	"GET /v1/txs/{id}":       access.Read,
 	"GET /v1/txs/{id}/proof": access.Read,
 
+	"GET /v1/blocks/{block}/certificate":     access.Read,
+	"GET /v1/txs/{id}/result-proof":          access.Read,
+	apipbconnect.NodeGetCertificateProcedure: access.Read,
+	apipbconnect.NodeGetResultProofProcedure: access.Read,
+
 	notFoundPattern: access.Read,
 
 	// A broadcast also needs the scope of POST /v1/txs.

@@ -241,7 +241,10 @@ func (s *Server) metrics() http.HandlerFunc {
 
 func (s *Server) routes() *router {
 	mux := &router{ServeMux: http.NewServeMux()}
-	n := &node{cfg: s.cfg, openStream: s.openStream, stopping: s.stopping, waiting: newLimiter(maxWaiting), scans: newScanLimiter()}
+	n := &node{
+		cfg: s.cfg, openStream: s.openStream, stopping: s.stopping,
+		waiting: newLimiter(maxWaiting), proving: newLimiter(maxProving), scans: newScanLimiter(),
+	}
 	_, methods := apipbconnect.NewNodeHandler(n,
 		connect.WithCodec(codec.JSON{}),
 		connect.WithCodec(codec.Proto{}),

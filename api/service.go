@@ -27,6 +27,7 @@ type node struct {
 	openStream func(context.Context) (done func(), err error)
 	stopping   context.Context // done at shutdown, which ends all streams
 	waiting    *limiter        // limits the number of requests that wait for blocks
+	proving    *limiter        // limits the number of result proofs that are being made
 	scans      *rate.Limiter   // see scanRate
 	lastCount  atomic.Int64    // number of members in the last answer, to estimate the memory for the next answer
 }

@@ -54,7 +54,7 @@ func (n *Node) openApp() error {
 		},
 	})
 	n.comparison = &stateComparison{view: &n.view, app: n.app, results: store, dir: n.path(resultsDir), seed: n.cfg.Seed}
-	return n.comparison.restoreVerdict()
+	return nil
 }
 
 var errNoApp = errors.New("this node has no application: set Config.App")
@@ -134,8 +134,10 @@ func (a apiApp) Status() *apipb.AppStatus {
 	if s.Problem != nil {
 		status.Problem = s.Problem.Error()
 	}
-	if v.Diverged {
-		status.DivergedAt = v.First
+	status.DivergedAt = a.n.comparison.divergedAt()
+	if noQuorum := a.n.comparison.judge.Uncertified(); noQuorum != nil {
+		status.UncertifiedAt = noQuorum.Height
+		status.Uncertified = noQuorum.Error()
 	}
 	return status
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"grapevine/durable"
 	"grapevine/internal/app/divergence"
 	"grapevine/internal/app/execution"
+	"grapevine/internal/app/outcomes"
 	"grapevine/internal/app/results"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
@@ -32,17 +34,20 @@ const confirmedTag = p2p.ReservedTagPrefix + "confirmed"
 // comparisonsPerClaim is how often a node compares the members' state hashes between two publications of its own.
 const comparisonsPerClaim = 4
 
-// stateComparison publishes the hash of the application's state, and compares those of the other members with it.
+// stateComparison publishes the hash of the application's state, and compares those of the other members with it. It stops
+// the application from serving while their vote or the judge finds it wrong.
 type stateComparison struct {
 	*view
 	app     *execution.Runner
 	results *results.Store
+	judge   *outcomes.Judge
 	dir     string // of the results; "": none
 	seed    uint64
 
-	lastVerdict atomic.Pointer[divergence.Verdict] // nil: there has been no comparison
-	suspectedAt time.Time                          // of the last warning; owned by run
-	confirmedAt time.Time                          // of the last change of confirmedTag; owned by run
+	lastVerdict atomic.Pointer[divergence.Verdict]  // nil: there has been no comparison
+	conviction  atomic.Pointer[outcomes.Conviction] // the judge's, once it is applied
+	suspectedAt time.Time                           // of the last warning; owned by run
+	confirmedAt time.Time                           // of the last change of confirmedTag; owned by run
 }
 
 func (c *stateComparison) run(ctx context.Context) error {
@@ -107,7 +112,7 @@ func (c *stateComparison) publishConfirmation(confirmation string, members int) 
 // replicas returns the other members with their claims: those that the rules name, and in an open network all that this node knows.
 func (c *stateComparison) replicas() divergence.Network {
 	rules := c.rules()
-	network := divergence.Network{Open: !rules.Permissioned}
+	network := divergence.Network{Open: !rules.Permissioned, Quorum: rules.Threshold, IsOrderer: rules.IsOrderer(c.key)}
 	listed := map[wire.PeerID]bool{c.host.ID(): true}
 	add := func(p wire.PeerID, isOrderer bool) {
 		if !listed[p] {
@@ -143,23 +148,78 @@ func (c *stateComparison) verdict() divergence.Verdict {
 	return divergence.Verdict{}
 }
 
-// applyVerdict stores the result of a comparison, and logs a change.
+// divergedAt returns the first height at which the application is known to be wrong, or 0.
+func (c *stateComparison) divergedAt() uint64 {
+	byVote := c.verdict().Finding.First
+	conviction := c.conviction.Load()
+	if conviction == nil {
+		return byVote
+	}
+	byCertificate := conviction.Outcome.State.Height
+	return min(byCertificate, cmp.Or(byVote, byCertificate))
+}
+
+// applyVerdict applies the result of a comparison, and the judge's conviction, which outranks it.
 func (c *stateComparison) applyVerdict(v divergence.Verdict) {
-	before := c.verdict()
-	c.lastVerdict.Store(&v)
+	conviction := c.judge.Conviction()
 	switch {
+	case conviction != nil:
+		c.app.SetDiverged(c.explainConviction(conviction))
 	case v.Diverged:
 		c.app.SetDiverged(c.explain(v))
+	case c.divergedAt() > 0:
+		c.app.SetDiverged(nil)
+	}
+
+	voteBefore := c.verdict()
+	c.lastVerdict.Store(&v)
+	convictionBefore := c.conviction.Swap(conviction)
+
+	c.logVote(voteBefore, v)
+	c.logConviction(convictionBefore, conviction)
+}
+
+func (c *stateComparison) logConviction(before, now *outcomes.Conviction) {
+	switch {
+	case now == before:
+	case now == nil:
+		c.log.Info("no certificate contradicts the application any more", "height", before.Outcome.State.Height)
+	default:
+		state := now.Outcome.State
+		c.log.Error("the application has diverged from the orderers",
+			"height", state.Height, "certified_hash", fmt.Sprintf("%x", state.Hash), "signers", len(now.Signatures))
+	}
+}
+
+func (c *stateComparison) logVote(before, v divergence.Verdict) {
+	switch {
+	case v.Diverged:
 		if !before.Diverged {
 			c.log.Error("the application has diverged from most other peers", "first_known_height", v.First, "differing", v.Finding.Differing, "agreeing", v.Agreeing, "members", v.Finding.Members)
 		}
 	case !v.Diverged && before.Diverged:
-		c.app.SetDiverged(nil)
 		c.log.Info("most other peers no longer contradict the application's state", "differing", len(v.Differing), "agreeing", v.Agreeing)
 	case !v.Diverged && v.First > 0 && before.First == 0 && time.Since(c.suspectedAt) > suspicionInterval:
 		c.suspectedAt = time.Now()
 		c.log.Warn("other peers report another state of the application", "first_known_height", v.First, "differing", len(v.Differing), "agreeing", v.Agreeing, "members", v.Members, "one_of_them", v.Differing[0])
 	}
+}
+
+// explainConviction returns the error of a replica that a certificate contradicts.
+func (c *stateComparison) explainConviction(conviction *outcomes.Conviction) error {
+	state := conviction.Outcome.State
+	ownHash, err := c.app.HashAfter(state.Height, state.Block)
+	if isReplaced := err == nil && ownHash == nil; isReplaced {
+		return fmt.Errorf("the application has diverged at block %d, and no quorum of the orderers has confirmed its present state yet: "+
+			"if this lasts while they run, correct the program, and %s", state.Height, c.app.RebuildAdvice())
+	}
+
+	difference := "another state"
+	if bytes.Equal(ownHash, state.Hash) {
+		difference = "other results"
+	}
+	return fmt.Errorf("the application has diverged: %d orderers have certified %s for block %d: correct the program, and %s; %s",
+		len(conviction.Signatures), difference, state.Height, c.app.RebuildAdvice(), c.remedyForWrongMajority(outcomes.ConvictionFile))
 }
 
 // explain returns the error of a diverged replica. It advises to give the state up only while a better one is known.
@@ -169,16 +229,16 @@ func (c *stateComparison) explain(v divergence.Verdict) error {
 		remedy = "correct the program, and " + c.app.RebuildAdvice()
 	}
 	return fmt.Errorf("the application has diverged: %d of %d members have another state or other results, at height %d and later: %s; %s",
-		v.Finding.Differing, v.Finding.Members, v.First, remedy, c.remedyForWrongMajority())
+		v.Finding.Differing, v.Finding.Members, v.First, remedy, c.remedyForWrongMajority(findingFile))
 }
 
 // remedyForWrongMajority says how to end a verdict that nobody will refute. A replay does not end it, since it gives the same hashes.
-func (c *stateComparison) remedyForWrongMajority() string {
+func (c *stateComparison) remedyForWrongMajority(file string) string {
 	const cause = "if the others were wrong and no longer run the application, "
 	if c.dir == "" {
 		return cause + "restart this peer"
 	}
-	return cause + "stop this peer and delete " + filepath.Join(c.dir, findingFile)
+	return cause + "stop this peer and delete " + filepath.Join(c.dir, file)
 }
 
 // suspicionInterval is the minimum time between two warnings that a single member can cause.
@@ -190,15 +250,13 @@ const (
 	findingFormat = "%d %d %d\n"
 )
 
-// restoreVerdict applies a stored finding, so that a node that had diverged serves nothing after a restart: the others' hashes may never arrive.
+// restoreVerdict applies the stored verdicts, so that a node that had diverged serves nothing after a restart: the others' hashes may never arrive.
 func (c *stateComparison) restoreVerdict() error {
 	if c.dir == "" {
 		return nil
 	}
 	f, err := readFinding(c.dir)
-	if f != (divergence.Finding{}) {
-		c.applyVerdict(divergence.Verdict{Diverged: true, First: f.First, Finding: f})
-	}
+	c.applyVerdict(divergence.Verdict{Diverged: f.First > 0, First: f.First, Finding: f})
 	return err
 }
 

@@ -90,8 +90,10 @@ func (n *Node) appMetrics() []prometheus.Collector {
 		gauge("grapevine_app_overloaded", "1 while payloads are refused because most orderers' applications are overloaded, else 0.",
 			func() float64 { return oneIf(n.pressure.wasOverloaded()) }),
 		gauge("grapevine_app_differing_members", "Members that report another state of the application.", func() uint64 { return uint64(len(n.comparison.verdict().Differing)) }),
-		gauge("grapevine_app_diverged_height", "First height at which the application is known to differ from most members, else 0.",
+		gauge("grapevine_app_diverged_height", "First height at which the application is known to differ from a certificate or from most members, else 0.",
 			func() uint64 { return apiApp{n}.Status().DivergedAt }),
+		gauge("grapevine_app_uncertified_height", "Height of a block on which the orderers differ, so that it cannot be certified, else 0.",
+			func() uint64 { return apiApp{n}.Status().UncertifiedAt }),
 	}
 }
 

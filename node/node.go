@@ -20,6 +20,7 @@ import (
 	"grapevine/internal/api/gateway"
 	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/execution"
+	"grapevine/internal/app/outcomes"
 	"grapevine/internal/app/statesync"
 	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
@@ -47,6 +48,7 @@ type Node struct {
 	app        *execution.Runner  // nil: this node has no application
 	comparison *stateComparison   // nil if app is
 	snapshots  *statesync.Keeper  // nil without an application or a data directory
+	prover     *outcomes.Prover   // also without an application
 	gateway    *gateway.Gateway   // nil: this node has none
 	exchange   *exchange.Exchange // also without an application
 	shares     shares
@@ -138,6 +140,7 @@ func (n *Node) openParts() error {
 		n.openDriver,
 		func() error { return openExchange(n) },
 		func() error { return openSnapshots(n) },
+		func() error { return openOutcomes(n) },
 		n.openOrderer,
 		n.openGateway,
 		n.addMetrics,
@@ -355,6 +358,8 @@ func (n *Node) openAPI() error {
 		Observe:         n.watchArrivals,
 		TrackTxs:        n.driver.WatchTxs,
 		App:             n.appForAPI(),
+		ProveState:      n.prover.ProveState,
+		ProveResult:     n.prover.ProveResult,
 		Recovery:        n,
 		Prune:           n.PruneNow,
 		Ready:           n.Ready,

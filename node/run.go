@@ -146,6 +146,7 @@ func (n *Node) startParts(part func(name string, run func(context.Context) error
 	if n.app != nil {
 		part("execution", n.app.Run)
 		part("comparison", n.comparison.run)
+		part("verdicts", n.comparison.judge.Run)
 		part("back-pressure", func(ctx context.Context) error { return n.pressure.run(ctx, n.app) })
 	}
 	if n.snapshots != nil {

@@ -10,6 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/app/outcomes"
 	"grapevine/internal/app/results"
 	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
@@ -96,6 +97,9 @@ func verifyResults(path string, network block.ID) (string, error) {
 	})
 	if err == nil {
 		_, err = readFinding(path)
+	}
+	if err == nil {
+		_, err = outcomes.ReadConviction(path, network)
 	}
 	if last == nil {
 		return "of no block", err

@@ -8,6 +8,9 @@
 // The head is a block whose signatures prove all blocks below it. In networks with headers of versions 1 and 2, which have no history,
 // the head is the transaction's own block.
 //
+// A Result proves what the network's application has made of a transaction. It has the orderers' signatures of the block's outcome in
+// place of a head, and docs/spec/state.md specifies it.
+//
 // The package is for programs that verify proofs. docs/spec/formats.md specifies the format, and docs/spec/validity.md the
 // verification. testdata/vectors.json has proofs with what they prove, and testdata/verify.py is a second implementation.
 package proof

@@ -12,10 +12,7 @@ const version = 1
 
 // Encode returns the canonical bytes.
 func (p *Proof) Encode() []byte {
-	b := binary.BigEndian.AppendUint32([]byte{version}, uint32(len(p.Closing)))
-	for _, c := range p.Closing {
-		b = appendSized(b, block.AppendSeal(c.Bytes(), c.Seal))
-	}
+	b := appendClosing([]byte{version}, p.Closing)
 	b = appendSized(b, block.AppendSeal(p.Head.SignedHeader.Bytes(), p.Head.Seal))
 	var below []byte
 	if p.Below != nil {
@@ -24,6 +21,14 @@ func (p *Proof) Encode() []byte {
 	b = appendPath(appendSized(b, below), p.BlockPath)
 	b = appendPath(binary.BigEndian.AppendUint32(b, p.Index), p.TxPath)
 	return append(b, p.Tx.Bytes()...)
+}
+
+func appendClosing(b []byte, closing []chain.Sealed) []byte {
+	b = binary.BigEndian.AppendUint32(b, uint32(len(closing)))
+	for _, c := range closing {
+		b = appendSized(b, block.AppendSeal(c.Bytes(), c.Seal))
+	}
+	return b
 }
 
 func appendSized(b, field []byte) []byte {
@@ -45,17 +50,11 @@ func Decode(raw []byte) (*Proof, error) {
 	}
 	d := &decoder{rest: raw}
 	d.take(1)
-	p := &Proof{}
-	for range d.number() {
-		c, seal, err := block.DecodeSealed(d.sized())
-		if d.failed {
-			break
-		}
-		if err != nil {
-			return nil, fmt.Errorf("proof: closing block: %w", err)
-		}
-		p.Closing = append(p.Closing, chain.Sealed{Block: c, Seal: seal})
+	closing, err := d.closing()
+	if err != nil {
+		return nil, fmt.Errorf("proof: %w", err)
 	}
+	p := &Proof{Closing: closing}
 	head, below := d.sized(), d.sized()
 	p.BlockPath = d.path()
 	p.Index, p.TxPath = d.number(), d.path()
@@ -65,7 +64,6 @@ func Decode(raw []byte) (*Proof, error) {
 	if err := p.decodeHeaders(head, below); err != nil {
 		return nil, fmt.Errorf("proof: %w", err)
 	}
-	var err error
 	if p.Tx, err = block.DecodeTx(d.rest); err != nil {
 		return nil, fmt.Errorf("proof: %w", err)
 	}
@@ -129,4 +127,18 @@ func (d *decoder) path() (path []block.ID) {
 		path = append(path, block.ID(hashes[:len(block.ID{})]))
 	}
 	return path
+}
+
+func (d *decoder) closing() (closing []chain.Sealed, _ error) {
+	for range d.number() {
+		c, seal, err := block.DecodeSealed(d.sized())
+		if d.failed {
+			break
+		}
+		if err != nil {
+			return nil, fmt.Errorf("closing block: %w", err)
+		}
+		closing = append(closing, chain.Sealed{Block: c, Seal: seal})
+	}
+	return closing, nil
 }

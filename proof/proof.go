@@ -79,16 +79,9 @@ func historyLeaf(s *chain.State, height, head uint64) (leaf, size uint64, err er
 
 // Verify returns an error unless the proof is valid in a network. The argument is the state of the network at its genesis.
 func (p *Proof) Verify(genesis *chain.State) error {
-	s := genesis
-	for _, c := range p.Closing {
-		next, err := s.Skip(c)
-		if err != nil {
-			return err
-		}
-		if next.Rules().Number == s.Rules().Number {
-			return fmt.Errorf("the closing block at height %d does not belong into a proof: it only gives an orderer a new life", c.Height)
-		}
-		s = next
+	s, err := skipClosing(genesis, p.Closing)
+	if err != nil {
+		return err
 	}
 	if err := p.verifyHead(s); err != nil {
 		return fmt.Errorf("the block at height %d, which proves the others: %w", p.Head.Height, err)
@@ -111,6 +104,22 @@ func (p *Proof) Verify(genesis *chain.State) error {
 		return fmt.Errorf("the block at height %d is invalid: %w", b.Height, err)
 	}
 	return sig.VerifyTx(s.Rules().Network, p.Tx)
+}
+
+// skipClosing verifies the closing blocks of a proof, and returns the state after them.
+func skipClosing(genesis *chain.State, closing []chain.Sealed) (*chain.State, error) {
+	s := genesis
+	for _, c := range closing {
+		next, err := s.Skip(c)
+		if err != nil {
+			return nil, err
+		}
+		if next.Rules().Number == s.Rules().Number {
+			return nil, fmt.Errorf("the closing block at height %d does not belong into a proof: it only gives an orderer a new life", c.Height)
+		}
+		s = next
+	}
+	return s, nil
 }
 
 // verifyHead verifies the head by the rules after the last closing block below it.

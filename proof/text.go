@@ -6,41 +6,75 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"grapevine/block"
 )
 
 const (
-	beginMark  = "-----BEGIN GRAPEVINE PROOF-----"
-	endMark    = "-----END GRAPEVINE PROOF-----"
-	lineLength = 64
+	beginMark       = "-----BEGIN GRAPEVINE PROOF-----"
+	endMark         = "-----END GRAPEVINE PROOF-----"
+	beginResultMark = "-----BEGIN GRAPEVINE RESULT PROOF-----"
+	endResultMark   = "-----END GRAPEVINE RESULT PROOF-----"
+	lineLength      = 64
 )
 
 // Text returns the content of a proof's file. It can be sent by e-mail.
 func (p *Proof) Text() []byte {
+	return toText("that a transaction is in a block of a network", beginMark, endMark, p.Encode())
+}
+
+// Text returns the content of a result proof's file. It can be sent by e-mail.
+func (p *Result) Text() []byte {
+	return toText("a result of a network's application", beginResultMark, endResultMark, p.Encode())
+}
+
+func toText(subject, begin, end string, raw []byte) []byte {
 	var b bytes.Buffer
-	b.WriteString("This file proves that a transaction is in a block of a network. The command that verifies it\nis peer proof verify FILE --genesis genesis.json\n" + beginMark + "\n")
-	for text := base64.StdEncoding.EncodeToString(p.Encode()); len(text) > 0; {
-		n := min(lineLength, len(text))
-		b.WriteString(text[:n] + "\n")
-		text = text[n:]
+	fmt.Fprintf(&b, "This file proves %s. The command that verifies it\nis peer proof verify FILE --genesis genesis.json\n", subject)
+	fmt.Fprintln(&b, begin)
+	for line := range slices.Chunk(base64.StdEncoding.AppendEncode(nil, raw), lineLength) {
+		fmt.Fprintf(&b, "%s\n", line)
 	}
-	b.WriteString(endMark + "\n")
+	fmt.Fprintln(&b, end)
 	return b.Bytes()
 }
 
-// ParseText returns the proof in a text, which is what Text returns, or the API's answer in JSON. It verifies nothing.
+// ParseText returns the proof in a text, which is what Proof.Text returns, or the API's answer in JSON. It verifies nothing.
 func ParseText(text []byte) (*Proof, error) {
-	_, rest, hasBegin := bytes.Cut(text, []byte(beginMark))
-	content, after, hasEnd := bytes.Cut(rest, []byte(endMark))
-	if answer := (struct{ Proof string }{}); !hasBegin && json.Unmarshal(text, &answer) == nil && answer.Proof != "" {
-		content = []byte(answer.Proof)
-	} else if !hasBegin || !hasEnd {
-		return nil, fmt.Errorf("it has no complete proof, which begins with the line %s and ends with the line %s", beginMark, endMark)
+	var answer struct{ Proof string }
+	if !bytes.Contains(text, []byte(beginMark)) && json.Unmarshal(text, &answer) == nil && answer.Proof != "" {
+		return parseBase64([]byte(answer.Proof), Decode)
 	}
-	if bytes.Contains(after, []byte(beginMark)) {
+	return parseBetween(text, beginMark, endMark, Decode)
+}
+
+// ParseResultText returns the result proof in a text, which is what Result.Text returns, or the API's answer in JSON. It verifies nothing.
+func ParseResultText(text []byte) (*Result, error) {
+	var answer struct {
+		Proof string `json:"result_proof"`
+	}
+	if !bytes.Contains(text, []byte(beginResultMark)) && json.Unmarshal(text, &answer) == nil && answer.Proof != "" {
+		return parseBase64([]byte(answer.Proof), DecodeResult)
+	}
+	return parseBetween(text, beginResultMark, endResultMark, DecodeResult)
+}
+
+// parseBetween decodes what a text has between two marks.
+func parseBetween[P any](text []byte, begin, end string, decode func([]byte) (*P, error)) (*P, error) {
+	_, rest, _ := bytes.Cut(text, []byte(begin))
+	content, _, isComplete := bytes.Cut(rest, []byte(end))
+	if !isComplete {
+		return nil, fmt.Errorf("it has no complete proof, which begins with the line %s and ends with the line %s", begin, end)
+	}
+	if bytes.Count(text, []byte(beginMark))+bytes.Count(text, []byte(beginResultMark)) > 1 {
 		return nil, errors.New("it has several proofs: put each into a file of its own")
 	}
+	return parseBase64(content, decode)
+}
+
+// parseBase64 decodes base64 that an e-mail may have wrapped or quoted.
+func parseBase64[P any](content []byte, decode func([]byte) (*P, error)) (*P, error) {
 	content = bytes.Map(func(r rune) rune {
 		switch r {
 		case ' ', '\t', '\r', '\n', '>':
@@ -49,9 +83,9 @@ func ParseText(text []byte) (*Proof, error) {
 		return r
 	}, content)
 	raw, err := base64.StdEncoding.Strict().DecodeString(string(content))
-	var p *Proof
+	var p *P
 	if err == nil {
-		p, err = Decode(raw)
+		p, err = decode(raw)
 	}
 	switch {
 	case err == nil:

@@ -636,14 +636,16 @@ func (x *QueryResponse) GetData() []byte {
 // AppStatus is the state of the node's application.
 type AppStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"`                           // of the last block that it has committed
-	Hash          string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`                                // of its state at that height
-	Problem       string                 `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`                          // why it does not work; else empty
-	DivergedAt    uint64                 `protobuf:"varint,4,opt,name=diverged_at,json=divergedAt,proto3" json:"diverged_at,omitempty"` // the first height at which its hash is known to differ from that of most peers; else 0
-	ComparedAt    uint64                 `protobuf:"varint,5,opt,name=compared_at,json=comparedAt,proto3" json:"compared_at,omitempty"` // the last height at which it was compared with other peers; 0: none
-	Agreeing      uint32                 `protobuf:"varint,6,opt,name=agreeing,proto3" json:"agreeing,omitempty"`                       // other peers with the same hash in that comparison
-	Differing     []string               `protobuf:"bytes,7,rep,name=differing,proto3" json:"differing,omitempty"`                      // peer IDs of those with another hash; the first 16
-	Snapshots     *AppSnapshots          `protobuf:"bytes,12,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                     // absent in releases up to 0.5.0
+	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"`                                    // of the last block that it has committed
+	Hash          string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`                                         // of its state at that height
+	Problem       string                 `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`                                   // why it does not work; else empty
+	DivergedAt    uint64                 `protobuf:"varint,4,opt,name=diverged_at,json=divergedAt,proto3" json:"diverged_at,omitempty"`          // the first height at which its hash is known to differ from that of most peers, or from a certificate; else 0
+	ComparedAt    uint64                 `protobuf:"varint,5,opt,name=compared_at,json=comparedAt,proto3" json:"compared_at,omitempty"`          // the last height at which it was compared with other peers; 0: none
+	Agreeing      uint32                 `protobuf:"varint,6,opt,name=agreeing,proto3" json:"agreeing,omitempty"`                                // other peers with the same hash in that comparison
+	Differing     []string               `protobuf:"bytes,7,rep,name=differing,proto3" json:"differing,omitempty"`                               // peer IDs of those with another hash; the first 16
+	UncertifiedAt uint64                 `protobuf:"varint,8,opt,name=uncertified_at,json=uncertifiedAt,proto3" json:"uncertified_at,omitempty"` // the height of a block on which the orderers differ, so that it has no certificate; else 0
+	Uncertified   string                 `protobuf:"bytes,9,opt,name=uncertified,proto3" json:"uncertified,omitempty"`                           // which orderers are missing from that certificate, and why
+	Snapshots     *AppSnapshots          `protobuf:"bytes,12,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                              // absent in releases up to 0.5.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -725,6 +727,20 @@ func (x *AppStatus) GetDiffering() []string {
 		return x.Differing
 	}
 	return nil
+}
+
+func (x *AppStatus) GetUncertifiedAt() uint64 {
+	if x != nil {
+		return x.UncertifiedAt
+	}
+	return 0
+}
+
+func (x *AppStatus) GetUncertified() string {
+	if x != nil {
+		return x.Uncertified
+	}
+	return ""
 }
 
 func (x *AppStatus) GetSnapshots() *AppSnapshots {
@@ -1092,6 +1108,246 @@ func (x *GetTxProofResponse) GetProof() []byte {
 	return nil
 }
 
+type GetResultProofRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // of the transaction, or its first 8 digits or more
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetResultProofRequest) Reset() {
+	*x = GetResultProofRequest{}
+	mi := &file_api_apipb_api_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetResultProofRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetResultProofRequest) ProtoMessage() {}
+
+func (x *GetResultProofRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetResultProofRequest.ProtoReflect.Descriptor instead.
+func (*GetResultProofRequest) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *GetResultProofRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type GetResultProofResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ResultProof   []byte                 `protobuf:"bytes,1,opt,name=result_proof,json=resultProof,proto3" json:"result_proof,omitempty"` // canonical bytes of a proof.Result
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetResultProofResponse) Reset() {
+	*x = GetResultProofResponse{}
+	mi := &file_api_apipb_api_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetResultProofResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetResultProofResponse) ProtoMessage() {}
+
+func (x *GetResultProofResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetResultProofResponse.ProtoReflect.Descriptor instead.
+func (*GetResultProofResponse) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *GetResultProofResponse) GetResultProof() []byte {
+	if x != nil {
+		return x.ResultProof
+	}
+	return nil
+}
+
+type GetCertificateRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"` // this or id; neither: the last block
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`          // or its first 8 digits or more
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetCertificateRequest) Reset() {
+	*x = GetCertificateRequest{}
+	mi := &file_api_apipb_api_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetCertificateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetCertificateRequest) ProtoMessage() {}
+
+func (x *GetCertificateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetCertificateRequest.ProtoReflect.Descriptor instead.
+func (*GetCertificateRequest) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *GetCertificateRequest) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *GetCertificateRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type GetCertificateResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"`
+	BlockId       string                 `protobuf:"bytes,2,opt,name=block_id,json=blockId,proto3" json:"block_id,omitempty"`
+	AppHash       string                 `protobuf:"bytes,3,opt,name=app_hash,json=appHash,proto3" json:"app_hash,omitempty"` // of the application's state after the block
+	ResultsRoot   string                 `protobuf:"bytes,4,opt,name=results_root,json=resultsRoot,proto3" json:"results_root,omitempty"`
+	Digest        string                 `protobuf:"bytes,5,opt,name=digest,proto3" json:"digest,omitempty"`                              // of the four fields above, as peer proof verify prints it
+	Rules         uint32                 `protobuf:"varint,6,opt,name=rules,proto3" json:"rules,omitempty"`                               // the number of the rules whose orderers have signed
+	Signers       []string               `protobuf:"bytes,7,rep,name=signers,proto3" json:"signers,omitempty"`                            // their peer IDs
+	ResultProof   []byte                 `protobuf:"bytes,8,opt,name=result_proof,json=resultProof,proto3" json:"result_proof,omitempty"` // proves all this: canonical bytes of a proof.Result without a transaction
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetCertificateResponse) Reset() {
+	*x = GetCertificateResponse{}
+	mi := &file_api_apipb_api_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetCertificateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetCertificateResponse) ProtoMessage() {}
+
+func (x *GetCertificateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetCertificateResponse.ProtoReflect.Descriptor instead.
+func (*GetCertificateResponse) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *GetCertificateResponse) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *GetCertificateResponse) GetBlockId() string {
+	if x != nil {
+		return x.BlockId
+	}
+	return ""
+}
+
+func (x *GetCertificateResponse) GetAppHash() string {
+	if x != nil {
+		return x.AppHash
+	}
+	return ""
+}
+
+func (x *GetCertificateResponse) GetResultsRoot() string {
+	if x != nil {
+		return x.ResultsRoot
+	}
+	return ""
+}
+
+func (x *GetCertificateResponse) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *GetCertificateResponse) GetRules() uint32 {
+	if x != nil {
+		return x.Rules
+	}
+	return 0
+}
+
+func (x *GetCertificateResponse) GetSigners() []string {
+	if x != nil {
+		return x.Signers
+	}
+	return nil
+}
+
+func (x *GetCertificateResponse) GetResultProof() []byte {
+	if x != nil {
+		return x.ResultProof
+	}
+	return nil
+}
+
 type GetBlockRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"`         // this or id; neither: the last block
@@ -1105,7 +1361,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[14]
+	mi := &file_api_apipb_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1373,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[14]
+	mi := &file_api_apipb_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1386,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{14}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetBlockRequest) GetHeight() uint64 {
@@ -1177,7 +1433,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[15]
+	mi := &file_api_apipb_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1445,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[15]
+	mi := &file_api_apipb_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1458,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{15}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetBlockResponse) GetBlock() *Block {
@@ -1221,7 +1477,7 @@ type GetSnapshotRequest struct {
 
 func (x *GetSnapshotRequest) Reset() {
 	*x = GetSnapshotRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[16]
+	mi := &file_api_apipb_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1489,7 @@ func (x *GetSnapshotRequest) String() string {
 func (*GetSnapshotRequest) ProtoMessage() {}
 
 func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[16]
+	mi := &file_api_apipb_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1502,7 @@ func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*GetSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{16}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetSnapshotRequest) GetHeight() uint64 {
@@ -1265,7 +1521,7 @@ type GetSnapshotResponse struct {
 
 func (x *GetSnapshotResponse) Reset() {
 	*x = GetSnapshotResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[17]
+	mi := &file_api_apipb_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1533,7 @@ func (x *GetSnapshotResponse) String() string {
 func (*GetSnapshotResponse) ProtoMessage() {}
 
 func (x *GetSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[17]
+	mi := &file_api_apipb_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1546,7 @@ func (x *GetSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*GetSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{17}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetSnapshotResponse) GetSnapshot() []byte {
@@ -1312,7 +1568,7 @@ type WatchBlocksRequest struct {
 
 func (x *WatchBlocksRequest) Reset() {
 	*x = WatchBlocksRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[18]
+	mi := &file_api_apipb_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1580,7 @@ func (x *WatchBlocksRequest) String() string {
 func (*WatchBlocksRequest) ProtoMessage() {}
 
 func (x *WatchBlocksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[18]
+	mi := &file_api_apipb_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1593,7 @@ func (x *WatchBlocksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlocksRequest.ProtoReflect.Descriptor instead.
 func (*WatchBlocksRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{18}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchBlocksRequest) GetFrom() uint64 {
@@ -1378,7 +1634,7 @@ type WatchBlocksResponse struct {
 
 func (x *WatchBlocksResponse) Reset() {
 	*x = WatchBlocksResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[19]
+	mi := &file_api_apipb_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1646,7 @@ func (x *WatchBlocksResponse) String() string {
 func (*WatchBlocksResponse) ProtoMessage() {}
 
 func (x *WatchBlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[19]
+	mi := &file_api_apipb_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1659,7 @@ func (x *WatchBlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlocksResponse.ProtoReflect.Descriptor instead.
 func (*WatchBlocksResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{19}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchBlocksResponse) GetBlock() *Block {
@@ -1433,7 +1689,7 @@ type WatchTxsRequest struct {
 
 func (x *WatchTxsRequest) Reset() {
 	*x = WatchTxsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[20]
+	mi := &file_api_apipb_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1701,7 @@ func (x *WatchTxsRequest) String() string {
 func (*WatchTxsRequest) ProtoMessage() {}
 
 func (x *WatchTxsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[20]
+	mi := &file_api_apipb_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1714,7 @@ func (x *WatchTxsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTxsRequest.ProtoReflect.Descriptor instead.
 func (*WatchTxsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{20}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WatchTxsRequest) GetFrom() uint64 {
@@ -1512,7 +1768,7 @@ type WatchTxsResponse struct {
 
 func (x *WatchTxsResponse) Reset() {
 	*x = WatchTxsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[21]
+	mi := &file_api_apipb_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1780,7 @@ func (x *WatchTxsResponse) String() string {
 func (*WatchTxsResponse) ProtoMessage() {}
 
 func (x *WatchTxsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[21]
+	mi := &file_api_apipb_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1793,7 @@ func (x *WatchTxsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTxsResponse.ProtoReflect.Descriptor instead.
 func (*WatchTxsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{21}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WatchTxsResponse) GetHeight() uint64 {
@@ -1594,7 +1850,7 @@ type PlacedTx struct {
 
 func (x *PlacedTx) Reset() {
 	*x = PlacedTx{}
-	mi := &file_api_apipb_api_proto_msgTypes[22]
+	mi := &file_api_apipb_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1862,7 @@ func (x *PlacedTx) String() string {
 func (*PlacedTx) ProtoMessage() {}
 
 func (x *PlacedTx) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[22]
+	mi := &file_api_apipb_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1875,7 @@ func (x *PlacedTx) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedTx.ProtoReflect.Descriptor instead.
 func (*PlacedTx) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{22}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PlacedTx) GetIndex() uint32 {
@@ -1654,7 +1910,7 @@ type FollowBlocksRequest struct {
 
 func (x *FollowBlocksRequest) Reset() {
 	*x = FollowBlocksRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[23]
+	mi := &file_api_apipb_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1922,7 @@ func (x *FollowBlocksRequest) String() string {
 func (*FollowBlocksRequest) ProtoMessage() {}
 
 func (x *FollowBlocksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[23]
+	mi := &file_api_apipb_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1935,7 @@ func (x *FollowBlocksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowBlocksRequest.ProtoReflect.Descriptor instead.
 func (*FollowBlocksRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{23}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FollowBlocksRequest) GetWatch() *WatchBlocksRequest {
@@ -1715,7 +1971,7 @@ type FollowTxsRequest struct {
 
 func (x *FollowTxsRequest) Reset() {
 	*x = FollowTxsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[24]
+	mi := &file_api_apipb_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1983,7 @@ func (x *FollowTxsRequest) String() string {
 func (*FollowTxsRequest) ProtoMessage() {}
 
 func (x *FollowTxsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[24]
+	mi := &file_api_apipb_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1996,7 @@ func (x *FollowTxsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowTxsRequest.ProtoReflect.Descriptor instead.
 func (*FollowTxsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{24}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FollowTxsRequest) GetWatch() *WatchTxsRequest {
@@ -1786,7 +2042,7 @@ type StreamOptions struct {
 
 func (x *StreamOptions) Reset() {
 	*x = StreamOptions{}
-	mi := &file_api_apipb_api_proto_msgTypes[25]
+	mi := &file_api_apipb_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +2054,7 @@ func (x *StreamOptions) String() string {
 func (*StreamOptions) ProtoMessage() {}
 
 func (x *StreamOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[25]
+	mi := &file_api_apipb_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +2067,7 @@ func (x *StreamOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamOptions.ProtoReflect.Descriptor instead.
 func (*StreamOptions) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{25}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StreamOptions) GetResults() bool {
@@ -1860,7 +2116,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_api_apipb_api_proto_msgTypes[26]
+	mi := &file_api_apipb_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +2128,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[26]
+	mi := &file_api_apipb_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +2141,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{26}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Block) GetHeader() *Header {
@@ -1935,7 +2191,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_api_apipb_api_proto_msgTypes[27]
+	mi := &file_api_apipb_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2203,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[27]
+	mi := &file_api_apipb_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2216,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{27}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Header) GetId() string {
@@ -2096,7 +2352,7 @@ type Body struct {
 
 func (x *Body) Reset() {
 	*x = Body{}
-	mi := &file_api_apipb_api_proto_msgTypes[28]
+	mi := &file_api_apipb_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +2364,7 @@ func (x *Body) String() string {
 func (*Body) ProtoMessage() {}
 
 func (x *Body) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[28]
+	mi := &file_api_apipb_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +2377,7 @@ func (x *Body) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Body.ProtoReflect.Descriptor instead.
 func (*Body) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{28}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Body) GetTxIds() []string {
@@ -2186,7 +2442,7 @@ type Fact struct {
 
 func (x *Fact) Reset() {
 	*x = Fact{}
-	mi := &file_api_apipb_api_proto_msgTypes[29]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2454,7 @@ func (x *Fact) String() string {
 func (*Fact) ProtoMessage() {}
 
 func (x *Fact) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[29]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2467,7 @@ func (x *Fact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fact.ProtoReflect.Descriptor instead.
 func (*Fact) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{29}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Fact) GetVia() string {
@@ -2292,7 +2548,7 @@ type GetMembersRequest struct {
 
 func (x *GetMembersRequest) Reset() {
 	*x = GetMembersRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[30]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2304,7 +2560,7 @@ func (x *GetMembersRequest) String() string {
 func (*GetMembersRequest) ProtoMessage() {}
 
 func (x *GetMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[30]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2317,7 +2573,7 @@ func (x *GetMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMembersRequest.ProtoReflect.Descriptor instead.
 func (*GetMembersRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{30}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
 }
 
 type GetMembersResponse struct {
@@ -2330,7 +2586,7 @@ type GetMembersResponse struct {
 
 func (x *GetMembersResponse) Reset() {
 	*x = GetMembersResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2598,7 @@ func (x *GetMembersResponse) String() string {
 func (*GetMembersResponse) ProtoMessage() {}
 
 func (x *GetMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2611,7 @@ func (x *GetMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMembersResponse.ProtoReflect.Descriptor instead.
 func (*GetMembersResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetMembersResponse) GetMembers() []*Member {
@@ -2394,7 +2650,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2406,7 +2662,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2419,7 +2675,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Member) GetPeerId() string {
@@ -2529,7 +2785,7 @@ type GetMemberRequest struct {
 
 func (x *GetMemberRequest) Reset() {
 	*x = GetMemberRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2797,7 @@ func (x *GetMemberRequest) String() string {
 func (*GetMemberRequest) ProtoMessage() {}
 
 func (x *GetMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2810,7 @@ func (x *GetMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMemberRequest.ProtoReflect.Descriptor instead.
 func (*GetMemberRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetMemberRequest) GetPeerId() string {
@@ -2584,7 +2840,7 @@ type GetMemberResponse struct {
 
 func (x *GetMemberResponse) Reset() {
 	*x = GetMemberResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2596,7 +2852,7 @@ func (x *GetMemberResponse) String() string {
 func (*GetMemberResponse) ProtoMessage() {}
 
 func (x *GetMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2609,7 +2865,7 @@ func (x *GetMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMemberResponse.ProtoReflect.Descriptor instead.
 func (*GetMemberResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetMemberResponse) GetPeerId() string {
@@ -2710,7 +2966,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2978,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2991,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Judgement) GetAt() string {
@@ -2783,7 +3039,7 @@ type SetTagsRequest struct {
 
 func (x *SetTagsRequest) Reset() {
 	*x = SetTagsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +3051,7 @@ func (x *SetTagsRequest) String() string {
 func (*SetTagsRequest) ProtoMessage() {}
 
 func (x *SetTagsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +3064,7 @@ func (x *SetTagsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTagsRequest.ProtoReflect.Descriptor instead.
 func (*SetTagsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetTagsRequest) GetSet() map[string]string {
@@ -2834,7 +3090,7 @@ type SetTagsResponse struct {
 
 func (x *SetTagsResponse) Reset() {
 	*x = SetTagsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2846,7 +3102,7 @@ func (x *SetTagsResponse) String() string {
 func (*SetTagsResponse) ProtoMessage() {}
 
 func (x *SetTagsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2859,7 +3115,7 @@ func (x *SetTagsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTagsResponse.ProtoReflect.Descriptor instead.
 func (*SetTagsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetTagsResponse) GetTags() map[string]string {
@@ -2877,7 +3133,7 @@ type GetNetworkRequest struct {
 
 func (x *GetNetworkRequest) Reset() {
 	*x = GetNetworkRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2889,7 +3145,7 @@ func (x *GetNetworkRequest) String() string {
 func (*GetNetworkRequest) ProtoMessage() {}
 
 func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2902,7 +3158,7 @@ func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkRequest.ProtoReflect.Descriptor instead.
 func (*GetNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
 }
 
 type GetNetworkResponse struct {
@@ -2915,7 +3171,7 @@ type GetNetworkResponse struct {
 
 func (x *GetNetworkResponse) Reset() {
 	*x = GetNetworkResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +3183,7 @@ func (x *GetNetworkResponse) String() string {
 func (*GetNetworkResponse) ProtoMessage() {}
 
 func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3196,7 @@ func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkResponse.ProtoReflect.Descriptor instead.
 func (*GetNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetNetworkResponse) GetSeen() *Totals {
@@ -2971,7 +3227,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2983,7 +3239,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2996,7 +3252,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Totals) GetMembers() float64 {
@@ -3044,7 +3300,7 @@ type SendEventRequest struct {
 
 func (x *SendEventRequest) Reset() {
 	*x = SendEventRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3056,7 +3312,7 @@ func (x *SendEventRequest) String() string {
 func (*SendEventRequest) ProtoMessage() {}
 
 func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3069,7 +3325,7 @@ func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventRequest.ProtoReflect.Descriptor instead.
 func (*SendEventRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SendEventRequest) GetName() string {
@@ -3094,7 +3350,7 @@ type SendEventResponse struct {
 
 func (x *SendEventResponse) Reset() {
 	*x = SendEventResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3362,7 @@ func (x *SendEventResponse) String() string {
 func (*SendEventResponse) ProtoMessage() {}
 
 func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3375,7 @@ func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventResponse.ProtoReflect.Descriptor instead.
 func (*SendEventResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
 }
 
 type WatchEventsRequest struct {
@@ -3131,7 +3387,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +3399,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +3412,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *WatchEventsRequest) GetHeartbeats() bool {
@@ -3180,7 +3436,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3192,7 +3448,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3205,7 +3461,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Event) GetPeerId() string {
@@ -3254,7 +3510,7 @@ type WatchArrivalsRequest struct {
 
 func (x *WatchArrivalsRequest) Reset() {
 	*x = WatchArrivalsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3266,7 +3522,7 @@ func (x *WatchArrivalsRequest) String() string {
 func (*WatchArrivalsRequest) ProtoMessage() {}
 
 func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3279,7 +3535,7 @@ func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsRequest.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *WatchArrivalsRequest) GetFrom() uint64 {
@@ -3314,7 +3570,7 @@ type WatchArrivalsResponse struct {
 
 func (x *WatchArrivalsResponse) Reset() {
 	*x = WatchArrivalsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3326,7 +3582,7 @@ func (x *WatchArrivalsResponse) String() string {
 func (*WatchArrivalsResponse) ProtoMessage() {}
 
 func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3339,7 +3595,7 @@ func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsResponse.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WatchArrivalsResponse) GetArrivals() []*Arrival {
@@ -3375,7 +3631,7 @@ type Pooled struct {
 
 func (x *Pooled) Reset() {
 	*x = Pooled{}
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3387,7 +3643,7 @@ func (x *Pooled) String() string {
 func (*Pooled) ProtoMessage() {}
 
 func (x *Pooled) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3400,7 +3656,7 @@ func (x *Pooled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pooled.ProtoReflect.Descriptor instead.
 func (*Pooled) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Pooled) GetPeerId() string {
@@ -3442,7 +3698,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3454,7 +3710,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3467,7 +3723,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Arrival) GetPeerId() string {
@@ -3545,7 +3801,7 @@ type ArrivedBlock struct {
 
 func (x *ArrivedBlock) Reset() {
 	*x = ArrivedBlock{}
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3557,7 +3813,7 @@ func (x *ArrivedBlock) String() string {
 func (*ArrivedBlock) ProtoMessage() {}
 
 func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3570,7 +3826,7 @@ func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivedBlock.ProtoReflect.Descriptor instead.
 func (*ArrivedBlock) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ArrivedBlock) GetTime() string {
@@ -3602,7 +3858,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3614,7 +3870,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3627,7 +3883,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
 }
 
 type GetStatusResponse struct {
@@ -3671,7 +3927,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3683,7 +3939,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3696,7 +3952,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GetStatusResponse) GetPeerId() string {
@@ -3943,7 +4199,7 @@ type BFTStatus struct {
 
 func (x *BFTStatus) Reset() {
 	*x = BFTStatus{}
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3955,7 +4211,7 @@ func (x *BFTStatus) String() string {
 func (*BFTStatus) ProtoMessage() {}
 
 func (x *BFTStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3968,7 +4224,7 @@ func (x *BFTStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BFTStatus.ProtoReflect.Descriptor instead.
 func (*BFTStatus) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *BFTStatus) GetRound() uint32 {
@@ -4015,7 +4271,7 @@ type RoundChange struct {
 
 func (x *RoundChange) Reset() {
 	*x = RoundChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4027,7 +4283,7 @@ func (x *RoundChange) String() string {
 func (*RoundChange) ProtoMessage() {}
 
 func (x *RoundChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4040,7 +4296,7 @@ func (x *RoundChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundChange.ProtoReflect.Descriptor instead.
 func (*RoundChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RoundChange) GetTime() string {
@@ -4106,7 +4362,7 @@ type Equivocation struct {
 
 func (x *Equivocation) Reset() {
 	*x = Equivocation{}
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4374,7 @@ func (x *Equivocation) String() string {
 func (*Equivocation) ProtoMessage() {}
 
 func (x *Equivocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4387,7 @@ func (x *Equivocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Equivocation.ProtoReflect.Descriptor instead.
 func (*Equivocation) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Equivocation) GetOrderer() string {
@@ -4189,7 +4445,7 @@ type Orderer struct {
 
 func (x *Orderer) Reset() {
 	*x = Orderer{}
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4201,7 +4457,7 @@ func (x *Orderer) String() string {
 func (*Orderer) ProtoMessage() {}
 
 func (x *Orderer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4214,7 +4470,7 @@ func (x *Orderer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Orderer.ProtoReflect.Descriptor instead.
 func (*Orderer) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Orderer) GetPeerId() string {
@@ -4310,7 +4566,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_api_apipb_api_proto_msgTypes[56]
+	mi := &file_api_apipb_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4322,7 +4578,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[56]
+	mi := &file_api_apipb_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4335,7 +4591,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{56}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Limits) GetMaxTxBytes() uint64 {
@@ -4396,7 +4652,7 @@ type PruneLedgerRequest struct {
 
 func (x *PruneLedgerRequest) Reset() {
 	*x = PruneLedgerRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[57]
+	mi := &file_api_apipb_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4408,7 +4664,7 @@ func (x *PruneLedgerRequest) String() string {
 func (*PruneLedgerRequest) ProtoMessage() {}
 
 func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[57]
+	mi := &file_api_apipb_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4421,7 +4677,7 @@ func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerRequest.ProtoReflect.Descriptor instead.
 func (*PruneLedgerRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{57}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PruneLedgerRequest) GetKeep() string {
@@ -4443,7 +4699,7 @@ type PruneLedgerResponse struct {
 
 func (x *PruneLedgerResponse) Reset() {
 	*x = PruneLedgerResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[58]
+	mi := &file_api_apipb_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4711,7 @@ func (x *PruneLedgerResponse) String() string {
 func (*PruneLedgerResponse) ProtoMessage() {}
 
 func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[58]
+	mi := &file_api_apipb_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4724,7 @@ func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerResponse.ProtoReflect.Descriptor instead.
 func (*PruneLedgerResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{58}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PruneLedgerResponse) GetBase() uint64 {
@@ -4509,7 +4765,7 @@ type GetRulesRequest struct {
 
 func (x *GetRulesRequest) Reset() {
 	*x = GetRulesRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[59]
+	mi := &file_api_apipb_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4521,7 +4777,7 @@ func (x *GetRulesRequest) String() string {
 func (*GetRulesRequest) ProtoMessage() {}
 
 func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[59]
+	mi := &file_api_apipb_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4534,7 +4790,7 @@ func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetRulesRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{59}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GetRulesRequest) GetHeight() uint64 {
@@ -4562,7 +4818,7 @@ type GetRulesResponse struct {
 
 func (x *GetRulesResponse) Reset() {
 	*x = GetRulesResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[60]
+	mi := &file_api_apipb_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4574,7 +4830,7 @@ func (x *GetRulesResponse) String() string {
 func (*GetRulesResponse) ProtoMessage() {}
 
 func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[60]
+	mi := &file_api_apipb_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4587,7 +4843,7 @@ func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesResponse.ProtoReflect.Descriptor instead.
 func (*GetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{60}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetRulesResponse) GetRules() *Rules {
@@ -4638,7 +4894,7 @@ type Rules struct {
 
 func (x *Rules) Reset() {
 	*x = Rules{}
-	mi := &file_api_apipb_api_proto_msgTypes[61]
+	mi := &file_api_apipb_api_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4650,7 +4906,7 @@ func (x *Rules) String() string {
 func (*Rules) ProtoMessage() {}
 
 func (x *Rules) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[61]
+	mi := &file_api_apipb_api_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4663,7 +4919,7 @@ func (x *Rules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rules.ProtoReflect.Descriptor instead.
 func (*Rules) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{61}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Rules) GetNumber() uint32 {
@@ -4806,7 +5062,7 @@ type RulesChange struct {
 
 func (x *RulesChange) Reset() {
 	*x = RulesChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[62]
+	mi := &file_api_apipb_api_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4818,7 +5074,7 @@ func (x *RulesChange) String() string {
 func (*RulesChange) ProtoMessage() {}
 
 func (x *RulesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[62]
+	mi := &file_api_apipb_api_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4831,7 +5087,7 @@ func (x *RulesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesChange.ProtoReflect.Descriptor instead.
 func (*RulesChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{62}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RulesChange) GetHeight() uint64 {
@@ -4880,7 +5136,7 @@ type RulesStep struct {
 
 func (x *RulesStep) Reset() {
 	*x = RulesStep{}
-	mi := &file_api_apipb_api_proto_msgTypes[63]
+	mi := &file_api_apipb_api_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4892,7 +5148,7 @@ func (x *RulesStep) String() string {
 func (*RulesStep) ProtoMessage() {}
 
 func (x *RulesStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[63]
+	mi := &file_api_apipb_api_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4905,7 +5161,7 @@ func (x *RulesStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesStep.ProtoReflect.Descriptor instead.
 func (*RulesStep) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{63}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RulesStep) GetAction() string {
@@ -4931,7 +5187,7 @@ type FreezeOrdererRequest struct {
 
 func (x *FreezeOrdererRequest) Reset() {
 	*x = FreezeOrdererRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[64]
+	mi := &file_api_apipb_api_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4943,7 +5199,7 @@ func (x *FreezeOrdererRequest) String() string {
 func (*FreezeOrdererRequest) ProtoMessage() {}
 
 func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[64]
+	mi := &file_api_apipb_api_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4956,7 +5212,7 @@ func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererRequest.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{64}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *FreezeOrdererRequest) GetRequest() []byte {
@@ -4977,7 +5233,7 @@ type FreezeOrdererResponse struct {
 
 func (x *FreezeOrdererResponse) Reset() {
 	*x = FreezeOrdererResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[65]
+	mi := &file_api_apipb_api_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4989,7 +5245,7 @@ func (x *FreezeOrdererResponse) String() string {
 func (*FreezeOrdererResponse) ProtoMessage() {}
 
 func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[65]
+	mi := &file_api_apipb_api_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5002,7 +5258,7 @@ func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererResponse.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{65}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *FreezeOrdererResponse) GetFrozen() []byte {
@@ -5038,7 +5294,7 @@ type DraftRecoveryRequest struct {
 
 func (x *DraftRecoveryRequest) Reset() {
 	*x = DraftRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[66]
+	mi := &file_api_apipb_api_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5050,7 +5306,7 @@ func (x *DraftRecoveryRequest) String() string {
 func (*DraftRecoveryRequest) ProtoMessage() {}
 
 func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[66]
+	mi := &file_api_apipb_api_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5063,7 +5319,7 @@ func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{66}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DraftRecoveryRequest) GetParent() string {
@@ -5103,7 +5359,7 @@ type DraftRecoveryResponse struct {
 
 func (x *DraftRecoveryResponse) Reset() {
 	*x = DraftRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[67]
+	mi := &file_api_apipb_api_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5115,7 +5371,7 @@ func (x *DraftRecoveryResponse) String() string {
 func (*DraftRecoveryResponse) ProtoMessage() {}
 
 func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[67]
+	mi := &file_api_apipb_api_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5128,7 +5384,7 @@ func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{67}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DraftRecoveryResponse) GetHeader() []byte {
@@ -5147,7 +5403,7 @@ type SubmitRecoveryRequest struct {
 
 func (x *SubmitRecoveryRequest) Reset() {
 	*x = SubmitRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[68]
+	mi := &file_api_apipb_api_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5159,7 +5415,7 @@ func (x *SubmitRecoveryRequest) String() string {
 func (*SubmitRecoveryRequest) ProtoMessage() {}
 
 func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[68]
+	mi := &file_api_apipb_api_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5172,7 +5428,7 @@ func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{68}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SubmitRecoveryRequest) GetBlocks() [][]byte {
@@ -5191,7 +5447,7 @@ type SubmitRecoveryResponse struct {
 
 func (x *SubmitRecoveryResponse) Reset() {
 	*x = SubmitRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[69]
+	mi := &file_api_apipb_api_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5203,7 +5459,7 @@ func (x *SubmitRecoveryResponse) String() string {
 func (*SubmitRecoveryResponse) ProtoMessage() {}
 
 func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[69]
+	mi := &file_api_apipb_api_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5216,7 +5472,7 @@ func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{69}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SubmitRecoveryResponse) GetHeight() uint64 {
@@ -5234,7 +5490,7 @@ type StepDownRequest struct {
 
 func (x *StepDownRequest) Reset() {
 	*x = StepDownRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[70]
+	mi := &file_api_apipb_api_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5246,7 +5502,7 @@ func (x *StepDownRequest) String() string {
 func (*StepDownRequest) ProtoMessage() {}
 
 func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[70]
+	mi := &file_api_apipb_api_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5259,7 +5515,7 @@ func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownRequest.ProtoReflect.Descriptor instead.
 func (*StepDownRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{70}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{74}
 }
 
 type StepDownResponse struct {
@@ -5271,7 +5527,7 @@ type StepDownResponse struct {
 
 func (x *StepDownResponse) Reset() {
 	*x = StepDownResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[71]
+	mi := &file_api_apipb_api_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5539,7 @@ func (x *StepDownResponse) String() string {
 func (*StepDownResponse) ProtoMessage() {}
 
 func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[71]
+	mi := &file_api_apipb_api_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5552,7 @@ func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownResponse.ProtoReflect.Descriptor instead.
 func (*StepDownResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{71}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *StepDownResponse) GetLeader() string {
@@ -5315,7 +5571,7 @@ type TestConnectionsRequest struct {
 
 func (x *TestConnectionsRequest) Reset() {
 	*x = TestConnectionsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[72]
+	mi := &file_api_apipb_api_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5327,7 +5583,7 @@ func (x *TestConnectionsRequest) String() string {
 func (*TestConnectionsRequest) ProtoMessage() {}
 
 func (x *TestConnectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[72]
+	mi := &file_api_apipb_api_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5340,7 +5596,7 @@ func (x *TestConnectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestConnectionsRequest.ProtoReflect.Descriptor instead.
 func (*TestConnectionsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{72}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TestConnectionsRequest) GetPeerIds() []string {
@@ -5359,7 +5615,7 @@ type TestConnectionsResponse struct {
 
 func (x *TestConnectionsResponse) Reset() {
 	*x = TestConnectionsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[73]
+	mi := &file_api_apipb_api_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5371,7 +5627,7 @@ func (x *TestConnectionsResponse) String() string {
 func (*TestConnectionsResponse) ProtoMessage() {}
 
 func (x *TestConnectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[73]
+	mi := &file_api_apipb_api_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5384,7 +5640,7 @@ func (x *TestConnectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestConnectionsResponse.ProtoReflect.Descriptor instead.
 func (*TestConnectionsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{73}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *TestConnectionsResponse) GetPairs() []*PeerPair {
@@ -5412,7 +5668,7 @@ type PeerPair struct {
 
 func (x *PeerPair) Reset() {
 	*x = PeerPair{}
-	mi := &file_api_apipb_api_proto_msgTypes[74]
+	mi := &file_api_apipb_api_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5424,7 +5680,7 @@ func (x *PeerPair) String() string {
 func (*PeerPair) ProtoMessage() {}
 
 func (x *PeerPair) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[74]
+	mi := &file_api_apipb_api_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5437,7 +5693,7 @@ func (x *PeerPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerPair.ProtoReflect.Descriptor instead.
 func (*PeerPair) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{74}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *PeerPair) GetFirst() string {
@@ -5527,7 +5783,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\rR\x04code\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\tR\x03log\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"\x87\x02\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\xd0\x02\n" +
 	"\tAppStatus\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x18\n" +
@@ -5537,7 +5793,9 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\vcompared_at\x18\x05 \x01(\x04R\n" +
 	"comparedAt\x12\x1a\n" +
 	"\bagreeing\x18\x06 \x01(\rR\bagreeing\x12\x1c\n" +
-	"\tdiffering\x18\a \x03(\tR\tdiffering\x128\n" +
+	"\tdiffering\x18\a \x03(\tR\tdiffering\x12%\n" +
+	"\x0euncertified_at\x18\b \x01(\x04R\runcertifiedAt\x12 \n" +
+	"\vuncertified\x18\t \x01(\tR\vuncertified\x128\n" +
 	"\tsnapshots\x18\f \x01(\v2\x1a.grapevine.v1.AppSnapshotsR\tsnapshots\"\xb0\x02\n" +
 	"\fAppSnapshots\x12\x1a\n" +
 	"\binterval\x18\x01 \x01(\x03R\binterval\x12\x16\n" +
@@ -5567,7 +5825,23 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x11GetTxProofRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"*\n" +
 	"\x12GetTxProofResponse\x12\x14\n" +
-	"\x05proof\x18\x01 \x01(\fR\x05proof\"\x88\x01\n" +
+	"\x05proof\x18\x01 \x01(\fR\x05proof\"'\n" +
+	"\x15GetResultProofRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\";\n" +
+	"\x16GetResultProofResponse\x12!\n" +
+	"\fresult_proof\x18\x01 \x01(\fR\vresultProof\"?\n" +
+	"\x15GetCertificateRequest\x12\x16\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xf4\x01\n" +
+	"\x16GetCertificateResponse\x12\x16\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x19\n" +
+	"\bblock_id\x18\x02 \x01(\tR\ablockId\x12\x19\n" +
+	"\bapp_hash\x18\x03 \x01(\tR\aappHash\x12!\n" +
+	"\fresults_root\x18\x04 \x01(\tR\vresultsRoot\x12\x16\n" +
+	"\x06digest\x18\x05 \x01(\tR\x06digest\x12\x14\n" +
+	"\x05rules\x18\x06 \x01(\rR\x05rules\x12\x18\n" +
+	"\asigners\x18\a \x03(\tR\asigners\x12!\n" +
+	"\fresult_proof\x18\b \x01(\fR\vresultProof\"\x88\x01\n" +
 	"\x0fGetBlockRequest\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x10\n" +
@@ -5957,12 +6231,14 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\tR\x05first\x12\x16\n" +
 	"\x06second\x18\x02 \x01(\tR\x06second\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason2\xe5\x0f\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason2\x9f\x11\n" +
 	"\x04Node\x12L\n" +
 	"\tSubmitTxs\x12\x1e.grapevine.v1.SubmitTxsRequest\x1a\x1f.grapevine.v1.SubmitTxsResponse\x12@\n" +
 	"\x05GetTx\x12\x1a.grapevine.v1.GetTxRequest\x1a\x1b.grapevine.v1.GetTxResponse\x12O\n" +
 	"\n" +
-	"GetTxProof\x12\x1f.grapevine.v1.GetTxProofRequest\x1a .grapevine.v1.GetTxProofResponse\x12@\n" +
+	"GetTxProof\x12\x1f.grapevine.v1.GetTxProofRequest\x1a .grapevine.v1.GetTxProofResponse\x12[\n" +
+	"\x0eGetResultProof\x12#.grapevine.v1.GetResultProofRequest\x1a$.grapevine.v1.GetResultProofResponse\x12[\n" +
+	"\x0eGetCertificate\x12#.grapevine.v1.GetCertificateRequest\x1a$.grapevine.v1.GetCertificateResponse\x12@\n" +
 	"\x05Query\x12\x1a.grapevine.v1.QueryRequest\x1a\x1b.grapevine.v1.QueryResponse\x12I\n" +
 	"\bGetBlock\x12\x1d.grapevine.v1.GetBlockRequest\x1a\x1e.grapevine.v1.GetBlockResponse\x12R\n" +
 	"\vGetSnapshot\x12 .grapevine.v1.GetSnapshotRequest\x1a!.grapevine.v1.GetSnapshotResponse\x12O\n" +
@@ -6000,7 +6276,7 @@ func file_api_apipb_api_proto_rawDescGZIP() []byte {
 	return file_api_apipb_api_proto_rawDescData
 }
 
-var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
 var file_api_apipb_api_proto_goTypes = []any{
 	(*SubmitTxsRequest)(nil),        // 0: grapevine.v1.SubmitTxsRequest
 	(*SubmitTxsResponse)(nil),       // 1: grapevine.v1.SubmitTxsResponse
@@ -6016,71 +6292,75 @@ var file_api_apipb_api_proto_goTypes = []any{
 	(*Tx)(nil),                      // 11: grapevine.v1.Tx
 	(*GetTxProofRequest)(nil),       // 12: grapevine.v1.GetTxProofRequest
 	(*GetTxProofResponse)(nil),      // 13: grapevine.v1.GetTxProofResponse
-	(*GetBlockRequest)(nil),         // 14: grapevine.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),        // 15: grapevine.v1.GetBlockResponse
-	(*GetSnapshotRequest)(nil),      // 16: grapevine.v1.GetSnapshotRequest
-	(*GetSnapshotResponse)(nil),     // 17: grapevine.v1.GetSnapshotResponse
-	(*WatchBlocksRequest)(nil),      // 18: grapevine.v1.WatchBlocksRequest
-	(*WatchBlocksResponse)(nil),     // 19: grapevine.v1.WatchBlocksResponse
-	(*WatchTxsRequest)(nil),         // 20: grapevine.v1.WatchTxsRequest
-	(*WatchTxsResponse)(nil),        // 21: grapevine.v1.WatchTxsResponse
-	(*PlacedTx)(nil),                // 22: grapevine.v1.PlacedTx
-	(*FollowBlocksRequest)(nil),     // 23: grapevine.v1.FollowBlocksRequest
-	(*FollowTxsRequest)(nil),        // 24: grapevine.v1.FollowTxsRequest
-	(*StreamOptions)(nil),           // 25: grapevine.v1.StreamOptions
-	(*Block)(nil),                   // 26: grapevine.v1.Block
-	(*Header)(nil),                  // 27: grapevine.v1.Header
-	(*Body)(nil),                    // 28: grapevine.v1.Body
-	(*Fact)(nil),                    // 29: grapevine.v1.Fact
-	(*GetMembersRequest)(nil),       // 30: grapevine.v1.GetMembersRequest
-	(*GetMembersResponse)(nil),      // 31: grapevine.v1.GetMembersResponse
-	(*Member)(nil),                  // 32: grapevine.v1.Member
-	(*GetMemberRequest)(nil),        // 33: grapevine.v1.GetMemberRequest
-	(*GetMemberResponse)(nil),       // 34: grapevine.v1.GetMemberResponse
-	(*Judgement)(nil),               // 35: grapevine.v1.Judgement
-	(*SetTagsRequest)(nil),          // 36: grapevine.v1.SetTagsRequest
-	(*SetTagsResponse)(nil),         // 37: grapevine.v1.SetTagsResponse
-	(*GetNetworkRequest)(nil),       // 38: grapevine.v1.GetNetworkRequest
-	(*GetNetworkResponse)(nil),      // 39: grapevine.v1.GetNetworkResponse
-	(*Totals)(nil),                  // 40: grapevine.v1.Totals
-	(*SendEventRequest)(nil),        // 41: grapevine.v1.SendEventRequest
-	(*SendEventResponse)(nil),       // 42: grapevine.v1.SendEventResponse
-	(*WatchEventsRequest)(nil),      // 43: grapevine.v1.WatchEventsRequest
-	(*Event)(nil),                   // 44: grapevine.v1.Event
-	(*WatchArrivalsRequest)(nil),    // 45: grapevine.v1.WatchArrivalsRequest
-	(*WatchArrivalsResponse)(nil),   // 46: grapevine.v1.WatchArrivalsResponse
-	(*Pooled)(nil),                  // 47: grapevine.v1.Pooled
-	(*Arrival)(nil),                 // 48: grapevine.v1.Arrival
-	(*ArrivedBlock)(nil),            // 49: grapevine.v1.ArrivedBlock
-	(*GetStatusRequest)(nil),        // 50: grapevine.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),       // 51: grapevine.v1.GetStatusResponse
-	(*BFTStatus)(nil),               // 52: grapevine.v1.BFTStatus
-	(*RoundChange)(nil),             // 53: grapevine.v1.RoundChange
-	(*Equivocation)(nil),            // 54: grapevine.v1.Equivocation
-	(*Orderer)(nil),                 // 55: grapevine.v1.Orderer
-	(*Limits)(nil),                  // 56: grapevine.v1.Limits
-	(*PruneLedgerRequest)(nil),      // 57: grapevine.v1.PruneLedgerRequest
-	(*PruneLedgerResponse)(nil),     // 58: grapevine.v1.PruneLedgerResponse
-	(*GetRulesRequest)(nil),         // 59: grapevine.v1.GetRulesRequest
-	(*GetRulesResponse)(nil),        // 60: grapevine.v1.GetRulesResponse
-	(*Rules)(nil),                   // 61: grapevine.v1.Rules
-	(*RulesChange)(nil),             // 62: grapevine.v1.RulesChange
-	(*RulesStep)(nil),               // 63: grapevine.v1.RulesStep
-	(*FreezeOrdererRequest)(nil),    // 64: grapevine.v1.FreezeOrdererRequest
-	(*FreezeOrdererResponse)(nil),   // 65: grapevine.v1.FreezeOrdererResponse
-	(*DraftRecoveryRequest)(nil),    // 66: grapevine.v1.DraftRecoveryRequest
-	(*DraftRecoveryResponse)(nil),   // 67: grapevine.v1.DraftRecoveryResponse
-	(*SubmitRecoveryRequest)(nil),   // 68: grapevine.v1.SubmitRecoveryRequest
-	(*SubmitRecoveryResponse)(nil),  // 69: grapevine.v1.SubmitRecoveryResponse
-	(*StepDownRequest)(nil),         // 70: grapevine.v1.StepDownRequest
-	(*StepDownResponse)(nil),        // 71: grapevine.v1.StepDownResponse
-	(*TestConnectionsRequest)(nil),  // 72: grapevine.v1.TestConnectionsRequest
-	(*TestConnectionsResponse)(nil), // 73: grapevine.v1.TestConnectionsResponse
-	(*PeerPair)(nil),                // 74: grapevine.v1.PeerPair
-	nil,                             // 75: grapevine.v1.Member.TagsEntry
-	nil,                             // 76: grapevine.v1.GetMemberResponse.TagsEntry
-	nil,                             // 77: grapevine.v1.SetTagsRequest.SetEntry
-	nil,                             // 78: grapevine.v1.SetTagsResponse.TagsEntry
+	(*GetResultProofRequest)(nil),   // 14: grapevine.v1.GetResultProofRequest
+	(*GetResultProofResponse)(nil),  // 15: grapevine.v1.GetResultProofResponse
+	(*GetCertificateRequest)(nil),   // 16: grapevine.v1.GetCertificateRequest
+	(*GetCertificateResponse)(nil),  // 17: grapevine.v1.GetCertificateResponse
+	(*GetBlockRequest)(nil),         // 18: grapevine.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),        // 19: grapevine.v1.GetBlockResponse
+	(*GetSnapshotRequest)(nil),      // 20: grapevine.v1.GetSnapshotRequest
+	(*GetSnapshotResponse)(nil),     // 21: grapevine.v1.GetSnapshotResponse
+	(*WatchBlocksRequest)(nil),      // 22: grapevine.v1.WatchBlocksRequest
+	(*WatchBlocksResponse)(nil),     // 23: grapevine.v1.WatchBlocksResponse
+	(*WatchTxsRequest)(nil),         // 24: grapevine.v1.WatchTxsRequest
+	(*WatchTxsResponse)(nil),        // 25: grapevine.v1.WatchTxsResponse
+	(*PlacedTx)(nil),                // 26: grapevine.v1.PlacedTx
+	(*FollowBlocksRequest)(nil),     // 27: grapevine.v1.FollowBlocksRequest
+	(*FollowTxsRequest)(nil),        // 28: grapevine.v1.FollowTxsRequest
+	(*StreamOptions)(nil),           // 29: grapevine.v1.StreamOptions
+	(*Block)(nil),                   // 30: grapevine.v1.Block
+	(*Header)(nil),                  // 31: grapevine.v1.Header
+	(*Body)(nil),                    // 32: grapevine.v1.Body
+	(*Fact)(nil),                    // 33: grapevine.v1.Fact
+	(*GetMembersRequest)(nil),       // 34: grapevine.v1.GetMembersRequest
+	(*GetMembersResponse)(nil),      // 35: grapevine.v1.GetMembersResponse
+	(*Member)(nil),                  // 36: grapevine.v1.Member
+	(*GetMemberRequest)(nil),        // 37: grapevine.v1.GetMemberRequest
+	(*GetMemberResponse)(nil),       // 38: grapevine.v1.GetMemberResponse
+	(*Judgement)(nil),               // 39: grapevine.v1.Judgement
+	(*SetTagsRequest)(nil),          // 40: grapevine.v1.SetTagsRequest
+	(*SetTagsResponse)(nil),         // 41: grapevine.v1.SetTagsResponse
+	(*GetNetworkRequest)(nil),       // 42: grapevine.v1.GetNetworkRequest
+	(*GetNetworkResponse)(nil),      // 43: grapevine.v1.GetNetworkResponse
+	(*Totals)(nil),                  // 44: grapevine.v1.Totals
+	(*SendEventRequest)(nil),        // 45: grapevine.v1.SendEventRequest
+	(*SendEventResponse)(nil),       // 46: grapevine.v1.SendEventResponse
+	(*WatchEventsRequest)(nil),      // 47: grapevine.v1.WatchEventsRequest
+	(*Event)(nil),                   // 48: grapevine.v1.Event
+	(*WatchArrivalsRequest)(nil),    // 49: grapevine.v1.WatchArrivalsRequest
+	(*WatchArrivalsResponse)(nil),   // 50: grapevine.v1.WatchArrivalsResponse
+	(*Pooled)(nil),                  // 51: grapevine.v1.Pooled
+	(*Arrival)(nil),                 // 52: grapevine.v1.Arrival
+	(*ArrivedBlock)(nil),            // 53: grapevine.v1.ArrivedBlock
+	(*GetStatusRequest)(nil),        // 54: grapevine.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),       // 55: grapevine.v1.GetStatusResponse
+	(*BFTStatus)(nil),               // 56: grapevine.v1.BFTStatus
+	(*RoundChange)(nil),             // 57: grapevine.v1.RoundChange
+	(*Equivocation)(nil),            // 58: grapevine.v1.Equivocation
+	(*Orderer)(nil),                 // 59: grapevine.v1.Orderer
+	(*Limits)(nil),                  // 60: grapevine.v1.Limits
+	(*PruneLedgerRequest)(nil),      // 61: grapevine.v1.PruneLedgerRequest
+	(*PruneLedgerResponse)(nil),     // 62: grapevine.v1.PruneLedgerResponse
+	(*GetRulesRequest)(nil),         // 63: grapevine.v1.GetRulesRequest
+	(*GetRulesResponse)(nil),        // 64: grapevine.v1.GetRulesResponse
+	(*Rules)(nil),                   // 65: grapevine.v1.Rules
+	(*RulesChange)(nil),             // 66: grapevine.v1.RulesChange
+	(*RulesStep)(nil),               // 67: grapevine.v1.RulesStep
+	(*FreezeOrdererRequest)(nil),    // 68: grapevine.v1.FreezeOrdererRequest
+	(*FreezeOrdererResponse)(nil),   // 69: grapevine.v1.FreezeOrdererResponse
+	(*DraftRecoveryRequest)(nil),    // 70: grapevine.v1.DraftRecoveryRequest
+	(*DraftRecoveryResponse)(nil),   // 71: grapevine.v1.DraftRecoveryResponse
+	(*SubmitRecoveryRequest)(nil),   // 72: grapevine.v1.SubmitRecoveryRequest
+	(*SubmitRecoveryResponse)(nil),  // 73: grapevine.v1.SubmitRecoveryResponse
+	(*StepDownRequest)(nil),         // 74: grapevine.v1.StepDownRequest
+	(*StepDownResponse)(nil),        // 75: grapevine.v1.StepDownResponse
+	(*TestConnectionsRequest)(nil),  // 76: grapevine.v1.TestConnectionsRequest
+	(*TestConnectionsResponse)(nil), // 77: grapevine.v1.TestConnectionsResponse
+	(*PeerPair)(nil),                // 78: grapevine.v1.PeerPair
+	nil,                             // 79: grapevine.v1.Member.TagsEntry
+	nil,                             // 80: grapevine.v1.GetMemberResponse.TagsEntry
+	nil,                             // 81: grapevine.v1.SetTagsRequest.SetEntry
+	nil,                             // 82: grapevine.v1.SetTagsResponse.TagsEntry
 }
 var file_api_apipb_api_proto_depIdxs = []int32{
 	2,  // 0: grapevine.v1.SubmitTxsResponse.verdicts:type_name -> grapevine.v1.TxVerdict
@@ -6089,95 +6369,99 @@ var file_api_apipb_api_proto_depIdxs = []int32{
 	5,  // 3: grapevine.v1.GetTxResponse.result:type_name -> grapevine.v1.TxResult
 	9,  // 4: grapevine.v1.AppStatus.snapshots:type_name -> grapevine.v1.AppSnapshots
 	10, // 5: grapevine.v1.AppSnapshots.missing:type_name -> grapevine.v1.MissingSigner
-	26, // 6: grapevine.v1.GetBlockResponse.block:type_name -> grapevine.v1.Block
-	26, // 7: grapevine.v1.WatchBlocksResponse.block:type_name -> grapevine.v1.Block
-	22, // 8: grapevine.v1.WatchTxsResponse.txs:type_name -> grapevine.v1.PlacedTx
+	30, // 6: grapevine.v1.GetBlockResponse.block:type_name -> grapevine.v1.Block
+	30, // 7: grapevine.v1.WatchBlocksResponse.block:type_name -> grapevine.v1.Block
+	26, // 8: grapevine.v1.WatchTxsResponse.txs:type_name -> grapevine.v1.PlacedTx
 	11, // 9: grapevine.v1.PlacedTx.tx:type_name -> grapevine.v1.Tx
 	5,  // 10: grapevine.v1.PlacedTx.result:type_name -> grapevine.v1.TxResult
-	18, // 11: grapevine.v1.FollowBlocksRequest.watch:type_name -> grapevine.v1.WatchBlocksRequest
-	25, // 12: grapevine.v1.FollowBlocksRequest.options:type_name -> grapevine.v1.StreamOptions
-	20, // 13: grapevine.v1.FollowTxsRequest.watch:type_name -> grapevine.v1.WatchTxsRequest
-	25, // 14: grapevine.v1.FollowTxsRequest.options:type_name -> grapevine.v1.StreamOptions
-	27, // 15: grapevine.v1.Block.header:type_name -> grapevine.v1.Header
-	29, // 16: grapevine.v1.Block.fact:type_name -> grapevine.v1.Fact
-	28, // 17: grapevine.v1.Block.body:type_name -> grapevine.v1.Body
+	22, // 11: grapevine.v1.FollowBlocksRequest.watch:type_name -> grapevine.v1.WatchBlocksRequest
+	29, // 12: grapevine.v1.FollowBlocksRequest.options:type_name -> grapevine.v1.StreamOptions
+	24, // 13: grapevine.v1.FollowTxsRequest.watch:type_name -> grapevine.v1.WatchTxsRequest
+	29, // 14: grapevine.v1.FollowTxsRequest.options:type_name -> grapevine.v1.StreamOptions
+	31, // 15: grapevine.v1.Block.header:type_name -> grapevine.v1.Header
+	33, // 16: grapevine.v1.Block.fact:type_name -> grapevine.v1.Fact
+	32, // 17: grapevine.v1.Block.body:type_name -> grapevine.v1.Body
 	11, // 18: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
 	5,  // 19: grapevine.v1.Body.results:type_name -> grapevine.v1.TxResult
-	32, // 20: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
-	75, // 21: grapevine.v1.Member.tags:type_name -> grapevine.v1.Member.TagsEntry
-	35, // 22: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
-	35, // 23: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
-	76, // 24: grapevine.v1.GetMemberResponse.tags:type_name -> grapevine.v1.GetMemberResponse.TagsEntry
-	77, // 25: grapevine.v1.SetTagsRequest.set:type_name -> grapevine.v1.SetTagsRequest.SetEntry
-	78, // 26: grapevine.v1.SetTagsResponse.tags:type_name -> grapevine.v1.SetTagsResponse.TagsEntry
-	40, // 27: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
-	40, // 28: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
-	48, // 29: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
-	47, // 30: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
-	49, // 31: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
-	56, // 32: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
-	55, // 33: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
-	52, // 34: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
+	36, // 20: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
+	79, // 21: grapevine.v1.Member.tags:type_name -> grapevine.v1.Member.TagsEntry
+	39, // 22: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
+	39, // 23: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
+	80, // 24: grapevine.v1.GetMemberResponse.tags:type_name -> grapevine.v1.GetMemberResponse.TagsEntry
+	81, // 25: grapevine.v1.SetTagsRequest.set:type_name -> grapevine.v1.SetTagsRequest.SetEntry
+	82, // 26: grapevine.v1.SetTagsResponse.tags:type_name -> grapevine.v1.SetTagsResponse.TagsEntry
+	44, // 27: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
+	44, // 28: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
+	52, // 29: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
+	51, // 30: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
+	53, // 31: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
+	60, // 32: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
+	59, // 33: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
+	56, // 34: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
 	8,  // 35: grapevine.v1.GetStatusResponse.app:type_name -> grapevine.v1.AppStatus
-	53, // 36: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
-	54, // 37: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
-	61, // 38: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
-	62, // 39: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
-	56, // 40: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
-	63, // 41: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
-	74, // 42: grapevine.v1.TestConnectionsResponse.pairs:type_name -> grapevine.v1.PeerPair
+	57, // 36: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
+	58, // 37: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
+	65, // 38: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
+	66, // 39: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
+	60, // 40: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
+	67, // 41: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
+	78, // 42: grapevine.v1.TestConnectionsResponse.pairs:type_name -> grapevine.v1.PeerPair
 	0,  // 43: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
 	3,  // 44: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
 	12, // 45: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
-	6,  // 46: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
-	14, // 47: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
-	16, // 48: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
-	30, // 49: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
-	33, // 50: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
-	36, // 51: grapevine.v1.Node.SetTags:input_type -> grapevine.v1.SetTagsRequest
-	38, // 52: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
-	50, // 53: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
-	59, // 54: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
-	57, // 55: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
-	70, // 56: grapevine.v1.Node.StepDown:input_type -> grapevine.v1.StepDownRequest
-	72, // 57: grapevine.v1.Node.TestConnections:input_type -> grapevine.v1.TestConnectionsRequest
-	64, // 58: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
-	66, // 59: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
-	68, // 60: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
-	18, // 61: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
-	20, // 62: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
-	23, // 63: grapevine.v1.Node.FollowBlocks:input_type -> grapevine.v1.FollowBlocksRequest
-	24, // 64: grapevine.v1.Node.FollowTxs:input_type -> grapevine.v1.FollowTxsRequest
-	41, // 65: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
-	43, // 66: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
-	45, // 67: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
-	1,  // 68: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
-	4,  // 69: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
-	13, // 70: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
-	7,  // 71: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
-	15, // 72: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
-	17, // 73: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
-	31, // 74: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
-	34, // 75: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
-	37, // 76: grapevine.v1.Node.SetTags:output_type -> grapevine.v1.SetTagsResponse
-	39, // 77: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
-	51, // 78: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
-	60, // 79: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
-	58, // 80: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
-	71, // 81: grapevine.v1.Node.StepDown:output_type -> grapevine.v1.StepDownResponse
-	73, // 82: grapevine.v1.Node.TestConnections:output_type -> grapevine.v1.TestConnectionsResponse
-	65, // 83: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
-	67, // 84: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
-	69, // 85: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
-	19, // 86: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
-	21, // 87: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
-	19, // 88: grapevine.v1.Node.FollowBlocks:output_type -> grapevine.v1.WatchBlocksResponse
-	21, // 89: grapevine.v1.Node.FollowTxs:output_type -> grapevine.v1.WatchTxsResponse
-	42, // 90: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
-	44, // 91: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
-	46, // 92: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
-	68, // [68:93] is the sub-list for method output_type
-	43, // [43:68] is the sub-list for method input_type
+	14, // 46: grapevine.v1.Node.GetResultProof:input_type -> grapevine.v1.GetResultProofRequest
+	16, // 47: grapevine.v1.Node.GetCertificate:input_type -> grapevine.v1.GetCertificateRequest
+	6,  // 48: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
+	18, // 49: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
+	20, // 50: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
+	34, // 51: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
+	37, // 52: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
+	40, // 53: grapevine.v1.Node.SetTags:input_type -> grapevine.v1.SetTagsRequest
+	42, // 54: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
+	54, // 55: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
+	63, // 56: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
+	61, // 57: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
+	74, // 58: grapevine.v1.Node.StepDown:input_type -> grapevine.v1.StepDownRequest
+	76, // 59: grapevine.v1.Node.TestConnections:input_type -> grapevine.v1.TestConnectionsRequest
+	68, // 60: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
+	70, // 61: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
+	72, // 62: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
+	22, // 63: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
+	24, // 64: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
+	27, // 65: grapevine.v1.Node.FollowBlocks:input_type -> grapevine.v1.FollowBlocksRequest
+	28, // 66: grapevine.v1.Node.FollowTxs:input_type -> grapevine.v1.FollowTxsRequest
+	45, // 67: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
+	47, // 68: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
+	49, // 69: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
+	1,  // 70: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
+	4,  // 71: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
+	13, // 72: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
+	15, // 73: grapevine.v1.Node.GetResultProof:output_type -> grapevine.v1.GetResultProofResponse
+	17, // 74: grapevine.v1.Node.GetCertificate:output_type -> grapevine.v1.GetCertificateResponse
+	7,  // 75: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
+	19, // 76: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
+	21, // 77: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
+	35, // 78: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
+	38, // 79: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
+	41, // 80: grapevine.v1.Node.SetTags:output_type -> grapevine.v1.SetTagsResponse
+	43, // 81: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
+	55, // 82: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
+	64, // 83: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
+	62, // 84: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
+	75, // 85: grapevine.v1.Node.StepDown:output_type -> grapevine.v1.StepDownResponse
+	77, // 86: grapevine.v1.Node.TestConnections:output_type -> grapevine.v1.TestConnectionsResponse
+	69, // 87: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
+	71, // 88: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
+	73, // 89: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
+	23, // 90: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
+	25, // 91: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
+	23, // 92: grapevine.v1.Node.FollowBlocks:output_type -> grapevine.v1.WatchBlocksResponse
+	25, // 93: grapevine.v1.Node.FollowTxs:output_type -> grapevine.v1.WatchTxsResponse
+	46, // 94: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
+	48, // 95: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
+	50, // 96: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
+	70, // [70:97] is the sub-list for method output_type
+	43, // [43:70] is the sub-list for method input_type
 	43, // [43:43] is the sub-list for extension type_name
 	43, // [43:43] is the sub-list for extension extendee
 	0,  // [0:43] is the sub-list for field type_name
@@ -6192,17 +6476,17 @@ func file_api_apipb_api_proto_init() {
 	file_api_apipb_api_proto_msgTypes[3].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[6].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[11].OneofWrappers = []any{}
-	file_api_apipb_api_proto_msgTypes[14].OneofWrappers = []any{}
-	file_api_apipb_api_proto_msgTypes[19].OneofWrappers = []any{}
-	file_api_apipb_api_proto_msgTypes[21].OneofWrappers = []any{}
-	file_api_apipb_api_proto_msgTypes[28].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[18].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[23].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[25].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[32].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_apipb_api_proto_rawDesc), len(file_api_apipb_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   79,
+			NumMessages:   83,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

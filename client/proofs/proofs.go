@@ -1,4 +1,4 @@
-// Package proofs fetches and verifies proofs that a transaction is in the chain. docs/proofs.md says what a proof shows.
+// Package proofs fetches and verifies proofs that a transaction is in the chain, and of its result. docs/proofs.md says what a proof shows.
 //
 // This package is for programs that use a network through its API.
 //
@@ -31,6 +31,25 @@ func Verify(g *genesis.Genesis, file []byte) (*proof.Proof, error) {
 		err = p.Verify(chain.AtGenesis(g))
 	}
 	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// FetchResult returns a proof of a transaction's result, which it has verified with the network's genesis. A quorum of the orderers
+// must run, and still have the results of the block. If the orderers have ever changed, also check the proof's method Rules.
+func FetchResult(ctx context.Context, c *client.Client, g *genesis.Genesis, id block.ID) (*proof.Result, error) {
+	return proven.FetchResult(ctx, failover.Of(c), id.String(), chain.AtGenesis(g))
+}
+
+// VerifyResult reads the file of a result proof, and verifies it with the network's genesis alone. The caller must check that its
+// field Tx is the expected transaction, and not nil: a proof of the state alone has the code 0 too.
+func VerifyResult(g *genesis.Genesis, file []byte) (*proof.Result, error) {
+	p, err := proof.ParseResultText(file)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.Verify(chain.AtGenesis(g)); err != nil {
 		return nil, err
 	}
 	return p, nil

@@ -127,5 +127,8 @@ func appRows(a *apipb.AppStatus) [][2]string {
 	if len(a.Differing) > 0 {
 		replicas += "; these differ: " + strings.Join(a.Differing, ", ")
 	}
+	if a.Uncertified != "" {
+		replicas += "; " + a.Uncertified
+	}
 	return [][2]string{{"application", state}, {"other replicas", replicas}}
 }

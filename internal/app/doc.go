@@ -7,6 +7,7 @@
 //   - download: which source is asked for which chunk of a snapshot
 //   - exchange: the protocol by which peers ask for signed outcomes and snapshots
 //   - execution: feeds the ledger's blocks to the application
+//   - outcomes: signs and collects the outcomes of blocks, for proofs and verdicts
 //   - results: stores what it returns
 //   - snapshots: stores snapshots of its state
 //   - statesync: takes snapshots, has them certified, and finds one to restore

@@ -281,6 +281,8 @@ def main() -> None:
         genesis = f.read()
     with open(sys.argv[2]) as f:
         text = f.read()
+    if "-----BEGIN GRAPEVINE RESULT PROOF-----" in text:
+        sys.exit("this is a result proof: use docs/spec/verifier with --result-proof")
     if "-----BEGIN GRAPEVINE PROOF-----" in text:
         text = text.split("-----BEGIN GRAPEVINE PROOF-----")[1].split("-----END GRAPEVINE PROOF-----")[0]
     else:  # the answer of the API

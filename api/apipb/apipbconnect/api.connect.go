@@ -48,6 +48,10 @@ const (
 	NodeGetTxProcedure = "/grapevine.v1.Node/GetTx"
 	// NodeGetTxProofProcedure is the fully-qualified name of the Node's GetTxProof RPC.
 	NodeGetTxProofProcedure = "/grapevine.v1.Node/GetTxProof"
+	// NodeGetResultProofProcedure is the fully-qualified name of the Node's GetResultProof RPC.
+	NodeGetResultProofProcedure = "/grapevine.v1.Node/GetResultProof"
+	// NodeGetCertificateProcedure is the fully-qualified name of the Node's GetCertificate RPC.
+	NodeGetCertificateProcedure = "/grapevine.v1.Node/GetCertificate"
 	// NodeQueryProcedure is the fully-qualified name of the Node's Query RPC.
 	NodeQueryProcedure = "/grapevine.v1.Node/Query"
 	// NodeGetBlockProcedure is the fully-qualified name of the Node's GetBlock RPC.
@@ -105,6 +109,11 @@ type NodeClient interface {
 	// GetTxProof returns a proof that a transaction is in a block. Whoever has the network's genesis can
 	// verify the proof without a node.
 	GetTxProof(context.Context, *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error)
+	// GetResultProof returns a proof of a transaction's result, which a quorum of the current orderers signs on request. It fails with
+	// unavailable while orderers are unreachable or behind, and with failed_precondition if they cannot sign. The error names them.
+	GetResultProof(context.Context, *connect.Request[apipb.GetResultProofRequest]) (*connect.Response[apipb.GetResultProofResponse], error)
+	// GetCertificate returns the outcome of a block as such a quorum signs it. The node itself needs no application.
+	GetCertificate(context.Context, *connect.Request[apipb.GetCertificateRequest]) (*connect.Response[apipb.GetCertificateResponse], error)
 	// Query reads the state of the node's application. It fails with failed_precondition if the node has none, and with
 	// unavailable while the application does not work, or has not reached min_height.
 	Query(context.Context, *connect.Request[apipb.QueryRequest]) (*connect.Response[apipb.QueryResponse], error)
@@ -191,6 +200,18 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			httpClient,
 			baseURL+NodeGetTxProofProcedure,
 			connect.WithSchema(nodeMethods.ByName("GetTxProof")),
+			connect.WithClientOptions(opts...),
+		),
+		getResultProof: connect.NewClient[apipb.GetResultProofRequest, apipb.GetResultProofResponse](
+			httpClient,
+			baseURL+NodeGetResultProofProcedure,
+			connect.WithSchema(nodeMethods.ByName("GetResultProof")),
+			connect.WithClientOptions(opts...),
+		),
+		getCertificate: connect.NewClient[apipb.GetCertificateRequest, apipb.GetCertificateResponse](
+			httpClient,
+			baseURL+NodeGetCertificateProcedure,
+			connect.WithSchema(nodeMethods.ByName("GetCertificate")),
 			connect.WithClientOptions(opts...),
 		),
 		query: connect.NewClient[apipb.QueryRequest, apipb.QueryResponse](
@@ -333,6 +354,8 @@ type nodeClient struct {
 	submitTxs       *connect.Client[apipb.SubmitTxsRequest, apipb.SubmitTxsResponse]
 	getTx           *connect.Client[apipb.GetTxRequest, apipb.GetTxResponse]
 	getTxProof      *connect.Client[apipb.GetTxProofRequest, apipb.GetTxProofResponse]
+	getResultProof  *connect.Client[apipb.GetResultProofRequest, apipb.GetResultProofResponse]
+	getCertificate  *connect.Client[apipb.GetCertificateRequest, apipb.GetCertificateResponse]
 	query           *connect.Client[apipb.QueryRequest, apipb.QueryResponse]
 	getBlock        *connect.Client[apipb.GetBlockRequest, apipb.GetBlockResponse]
 	getSnapshot     *connect.Client[apipb.GetSnapshotRequest, apipb.GetSnapshotResponse]
@@ -370,6 +393,16 @@ func (c *nodeClient) GetTx(ctx context.Context, req *connect.Request[apipb.GetTx
 // GetTxProof calls grapevine.v1.Node.GetTxProof.
 func (c *nodeClient) GetTxProof(ctx context.Context, req *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error) {
 	return c.getTxProof.CallUnary(ctx, req)
+}
+
+// GetResultProof calls grapevine.v1.Node.GetResultProof.
+func (c *nodeClient) GetResultProof(ctx context.Context, req *connect.Request[apipb.GetResultProofRequest]) (*connect.Response[apipb.GetResultProofResponse], error) {
+	return c.getResultProof.CallUnary(ctx, req)
+}
+
+// GetCertificate calls grapevine.v1.Node.GetCertificate.
+func (c *nodeClient) GetCertificate(ctx context.Context, req *connect.Request[apipb.GetCertificateRequest]) (*connect.Response[apipb.GetCertificateResponse], error) {
+	return c.getCertificate.CallUnary(ctx, req)
 }
 
 // Query calls grapevine.v1.Node.Query.
@@ -493,6 +526,11 @@ type NodeHandler interface {
 	// GetTxProof returns a proof that a transaction is in a block. Whoever has the network's genesis can
 	// verify the proof without a node.
 	GetTxProof(context.Context, *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error)
+	// GetResultProof returns a proof of a transaction's result, which a quorum of the current orderers signs on request. It fails with
+	// unavailable while orderers are unreachable or behind, and with failed_precondition if they cannot sign. The error names them.
+	GetResultProof(context.Context, *connect.Request[apipb.GetResultProofRequest]) (*connect.Response[apipb.GetResultProofResponse], error)
+	// GetCertificate returns the outcome of a block as such a quorum signs it. The node itself needs no application.
+	GetCertificate(context.Context, *connect.Request[apipb.GetCertificateRequest]) (*connect.Response[apipb.GetCertificateResponse], error)
 	// Query reads the state of the node's application. It fails with failed_precondition if the node has none, and with
 	// unavailable while the application does not work, or has not reached min_height.
 	Query(context.Context, *connect.Request[apipb.QueryRequest]) (*connect.Response[apipb.QueryResponse], error)
@@ -575,6 +613,18 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		NodeGetTxProofProcedure,
 		svc.GetTxProof,
 		connect.WithSchema(nodeMethods.ByName("GetTxProof")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeGetResultProofHandler := connect.NewUnaryHandler(
+		NodeGetResultProofProcedure,
+		svc.GetResultProof,
+		connect.WithSchema(nodeMethods.ByName("GetResultProof")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeGetCertificateHandler := connect.NewUnaryHandler(
+		NodeGetCertificateProcedure,
+		svc.GetCertificate,
+		connect.WithSchema(nodeMethods.ByName("GetCertificate")),
 		connect.WithHandlerOptions(opts...),
 	)
 	nodeQueryHandler := connect.NewUnaryHandler(
@@ -717,6 +767,10 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeGetTxHandler.ServeHTTP(w, r)
 		case NodeGetTxProofProcedure:
 			nodeGetTxProofHandler.ServeHTTP(w, r)
+		case NodeGetResultProofProcedure:
+			nodeGetResultProofHandler.ServeHTTP(w, r)
+		case NodeGetCertificateProcedure:
+			nodeGetCertificateHandler.ServeHTTP(w, r)
 		case NodeQueryProcedure:
 			nodeQueryHandler.ServeHTTP(w, r)
 		case NodeGetBlockProcedure:
@@ -780,6 +834,14 @@ func (UnimplementedNodeHandler) GetTx(context.Context, *connect.Request[apipb.Ge
 
 func (UnimplementedNodeHandler) GetTxProof(context.Context, *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.GetTxProof is not implemented"))
+}
+
+func (UnimplementedNodeHandler) GetResultProof(context.Context, *connect.Request[apipb.GetResultProofRequest]) (*connect.Response[apipb.GetResultProofResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.GetResultProof is not implemented"))
+}
+
+func (UnimplementedNodeHandler) GetCertificate(context.Context, *connect.Request[apipb.GetCertificateRequest]) (*connect.Response[apipb.GetCertificateResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.GetCertificate is not implemented"))
 }
 
 func (UnimplementedNodeHandler) Query(context.Context, *connect.Request[apipb.QueryRequest]) (*connect.Response[apipb.QueryResponse], error) {

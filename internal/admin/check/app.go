@@ -77,6 +77,8 @@ func (all *Lines) addAppStatus(addr string, app *apipb.AppStatus, height uint64)
 		all.add(Fail, topic, tried, fmt.Sprintf("its state differs from most peers' since height %d", app.DivergedAt), compare)
 	case app.Problem != "":
 		all.add(Fail, topic, tried, app.Problem, "see that the application runs at the address in the setting app, and read its log")
+	case app.Uncertified != "":
+		all.add(Warn, topic, tried, app.Uncertified, compare)
 	case len(app.Differing) > 0:
 		all.add(Warn, topic, tried, "these peers have another state or other results: "+join(app.Differing), compare)
 	case app.Height+maxLag < height:

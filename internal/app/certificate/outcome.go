@@ -8,6 +8,7 @@ package certificate
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 
 	"grapevine/block"
@@ -40,6 +41,23 @@ type Outcome struct {
 	State   State
 	Results block.ID // the Merkle root of the transactions' results
 }
+
+// ResultID returns the leaf of the results root for a transaction's result.
+func ResultID(tx block.ID, code uint32, data []byte) block.ID {
+	h := sha256.New()
+	h.Write(tx[:])
+	h.Write(binary.BigEndian.AppendUint32(nil, code))
+	h.Write(data)
+	return block.ID(h.Sum(nil))
+}
+
+// Equal reports whether two outcomes are the same.
+func (o Outcome) Equal(other Outcome) bool {
+	return o.State.Equal(other.State) && o.Results == other.Results
+}
+
+// Digest returns the hash by which people compare outcomes.
+func (o Outcome) Digest() block.ID { return sha256.Sum256(o.Bytes()) }
 
 // Bytes returns the canonical encoding.
 func (o Outcome) Bytes() []byte { return append(o.State.appendTo(nil), o.Results[:]...) }

@@ -17,6 +17,8 @@
 //
 // Members that differ only in their results count only if a majority agrees among itself: see majority.go. Otherwise one
 // timestamp in a result would stop every replica, although all have the same state.
+//
+// A quorum of the orderers outranks this vote: see orderers.go and inquiry.go.
 package divergence
 
 import (
@@ -62,6 +64,9 @@ type Member struct {
 type Network struct {
 	Members []Member
 	Open    bool // anybody can become a member
+	// Quorum is the number of orderers that certify an outcome. IsOrderer means that this member is an orderer.
+	Quorum    int
+	IsOrderer bool
 }
 
 // Verdict is the result of the comparison with the other members' latest comparable claims.
@@ -83,6 +88,10 @@ type Verdict struct {
 	Members   int      // including this one
 	// Finding is the reason for Diverged, and zero without it. It may stem from earlier claims.
 	Finding Finding
+	// Confirmed is the height at or above which a quorum of several orderers claims this replica's state, or 0.
+	Confirmed uint64
+	// Dispute has the blocks about which the orderers should be asked.
+	Dispute Dispute
 }
 
 // Finding says that Differing of Members had another state, at height First or below.
@@ -110,6 +119,7 @@ type comparison struct {
 	// differsFrom is the height of the first of its consecutive claims that differ; 0: the last one agrees.
 	differsFrom uint64
 	variant     variant
+	agreedAt    uint64 // the height of its last claim that agreed; 0: none
 }
 
 // variant says how a claim differs from this replica. It has at most one field set. Members with equal variants agree.
@@ -237,6 +247,14 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 	if v.Diverged && len(firsts) >= c.finding.Differing {
 		c.finding = Finding{min(v.First, cmp.Or(c.finding.First, v.First)), len(firsts), v.Members}
 	}
+
+	v.Confirmed = c.confirmedByQuorum(n)
+	v.Dispute = c.dispute(n)
+	if isOverruled := c.finding.First > 0 && v.Confirmed >= c.finding.First; isOverruled {
+		c.finding = Finding{}
+		v.Diverged, v.Outvoted = false, false
+	}
+
 	if c.finding != (Finding{}) {
 		v.Diverged, v.First, v.Finding = true, c.finding.First, c.finding
 	}
@@ -314,7 +332,7 @@ func (c *Core) compare(last comparison, claim string, own func(uint64) State) (_
 	wantedResults, covered := c.resultsClaim(height, count, own)
 	hasHashes, hasResults := Short(state) != "" && Short(wanted) != "", count > 0 && covered == count && len(results) == len(wantedResults)
 
-	next := comparison{claim: claim, height: height}
+	next := comparison{claim: claim, height: height, agreedAt: last.agreedAt}
 	switch {
 	case !hasHashes && !hasResults:
 		return comparison{}, false
@@ -323,6 +341,7 @@ func (c *Core) compare(last comparison, claim string, own func(uint64) State) (_
 	case hasResults && wantedResults != results:
 		next.variant.results = sumOf(results) - sumOf(wantedResults)
 	default:
+		next.agreedAt = height
 		return next, true
 	}
 	next.differsFrom = min(cmp.Or(last.differsFrom, height), height)

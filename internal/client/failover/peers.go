@@ -97,6 +97,11 @@ func (p *Peers) Do(ctx context.Context, f func(context.Context, *apicall.Node) e
 	return p.newTour().do(ctx, 0, f)
 }
 
+// DoSlow is Do for a request that a peer may need some extra time for.
+func (p *Peers) DoSlow(ctx context.Context, extra time.Duration, f func(context.Context, *apicall.Node) error) error {
+	return p.newTour().do(ctx, extra, f)
+}
+
 // Status returns the status of a peer.
 func (p *Peers) Status(ctx context.Context) (status *apipb.GetStatusResponse, err error) {
 	t := p.newTour()

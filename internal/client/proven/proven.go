@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"grapevine/api/apipb"
 	"grapevine/chain"
@@ -38,4 +39,36 @@ func Fetch(ctx context.Context, peers *failover.Peers, id string, start *chain.S
 		return nil
 	})
 	return found, err
+}
+
+// signingTime is how long a peer may wait for the orderers' signatures.
+const signingTime = 10 * time.Second
+
+// FetchResult is Fetch for the proof of a transaction's result.
+func FetchResult(ctx context.Context, peers *failover.Peers, id string, start *chain.State) (found *proof.Result, err error) {
+	err = peers.DoSlow(ctx, signingTime, func(ctx context.Context, node *apicall.Node) error {
+		res, err := apicall.Call(ctx, node, node.RPC.GetResultProof, &apipb.GetResultProofRequest{Id: id})
+		if err != nil {
+			return err
+		}
+		if found, err = verifyResult(res.ResultProof, id, start); err != nil {
+			return failover.Final(errkind.Invalidf("the node at %s has returned an invalid proof: %w", node.Conn.Addr, err))
+		}
+		return nil
+	})
+	return found, err
+}
+
+func verifyResult(raw []byte, id string, start *chain.State) (*proof.Result, error) {
+	p, err := proof.DecodeResult(raw)
+	if err != nil {
+		return nil, err
+	}
+	if p.Tx == nil || !strings.HasPrefix(p.Tx.ID().String(), strings.ToLower(id)) {
+		return nil, fmt.Errorf("it does not have transaction %s", id)
+	}
+	if err := p.Verify(start); err != nil {
+		return nil, err
+	}
+	return p, nil
 }

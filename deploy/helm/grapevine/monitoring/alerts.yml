@@ -115,6 +115,14 @@ groups:
           summary: "{{ $labels.instance }} has no certified snapshot of the last {{ $value }} periods, so its ledger grows"
           description: Its status names the problem, or the orderers that have not signed. See docs/snapshots.md.
 
+      - alert: GrapevineResultsNotCertified
+        expr: grapevine_app_uncertified_height{job=~"grapevine.*"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} finds no quorum of orderers that agrees on a block's results"
+          description: Its status names the block and the missing orderers. See "When there is no proof" in docs/proofs.md.
+
       - alert: GrapevineCertificateExpires
         expr: (grapevine_api_certificate_expiry_timestamp_seconds{job=~"grapevine.*"} > 0) - time() < 14 * 86400
         for: 10m

@@ -32,6 +32,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --follower [PEERS]
        scripts/soak.sh --watch
        scripts/soak.sh --shaped
+       scripts/soak.sh --state GB [MBIT]
        scripts/soak.sh --companies
        scripts/soak.sh --deploy [PART…]
        scripts/soak.sh [-n PEERS] [--rate R] [--duration D] [--size B] [--kill]
@@ -119,6 +120,9 @@ Usage: scripts/soak.sh --long
                 2 % of the bytes at most? And of 1,000 simulated peers, are 99 % of the arrivals known within 2 s?
   --shaped      instead of a testnet: the latency of seven real peers in a network namespace,
                 whose links tc limits to 20 Mbit/s, under heavy loads. It takes root
+  --state GB    instead of a testnet: four orderers take a snapshot of GB gigabytes under a light
+                load, and a fifth peer joins over a link of MBIT Mbit/s (default 200). What does
+                that cost in memory, time and leaders? It takes root, and five times GB in TMPDIR
   --companies   instead of a testnet: three companies in network namespaces run a private chain
                 with TLS, tokens and writers, and a stranger must read and write nothing. It
                 takes root, curl, grpcurl, Prometheus, Chromium, OpenSSL and OpenSSH
@@ -312,6 +316,15 @@ shaped() {
 	exec go test -count=1 -v -run '^TestSoakShapedLinks$' -exec 'unshare --net' ./testnet/processes -shaped.peer "$PWD/bin/peer"
 }
 
+state() {
+	(($# == 1 || $# == 2)) && number "$1" && [[ ${2-1} =~ ^[1-9][0-9]{0,4}$ ]] ||
+		die '--state wants gigabytes, and then at most Mbit/s, such as --state 1 200'
+	command -v tc >/dev/null && unshare --net true || die '--state needs root, and the programs unshare, ip and tc'
+	go build -o bin/ ./cmd/peer
+	go test -c -o bin/state.test ./cmd/internal/statetest # run directly, so that it gets signals and removes its files
+	CLITEST_PROGRAMS=$PWD/bin exec unshare --net bin/state.test -test.v -test.run '^TestSoakState$' -gigabytes "$1" -megabits "${2-200}"
+}
+
 watch() {
 	local code=0 play=(go test -count=1 -v -run '^TestArrivalsAreSeenEverywhere$' ./cmd/peer -watched-peers 20 -watched-rate 100 -watched-for 30s)
 	"${play[@]}" -watched-soon 1s || code=$?
@@ -370,6 +383,7 @@ while (($#)); do
 	--members) alone "$@" && members ;;
 	--watch) alone "$@" && watch ;;
 	--shaped) alone "$@" && shaped ;;
+	--state) state "${@:2}" ;;
 	--companies) alone "$@" && exec scripts/companies.sh ;;
 	--deploy) exec deploy/test.sh "${@:2}" ;;
 	--adversary) adversary "${@:2}" ;;

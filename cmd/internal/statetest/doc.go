@@ -1,0 +1,5 @@
+// Package statetest tests snapshots as operators meet them: peers and applications are real processes, which prune, join, lose their
+// files and are killed. It also has the benchmark of scripts/soak.sh --state.
+//
+// This package is for contributors, and exports nothing.
+package statetest

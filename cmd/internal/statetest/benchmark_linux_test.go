@@ -154,7 +154,7 @@ func (p *peer) plainRestore() time.Duration {
 		chunks = append(chunks, f)
 	}
 
-	store, begun := &diskStore{dir: p.t.TempDir(), ballast: p.ballast}, time.Now()
+	store, begun := &diskStore{log: io.Discard, dir: p.t.TempDir(), ballast: p.ballast}, time.Now()
 	must(p.t, store.Restore(p.ctx, io.MultiReader(chunks...)))
 	return time.Since(begun)
 }

@@ -24,7 +24,7 @@ func TestSoakOlderOrderers(t *testing.T) {
 	needOlder(t)
 	n := newNetwork(t, setup{orderers: 4, older: 2})
 	first, second, p := n.peers[0], n.peers[1], n.peers[3]
-	prove := []string{"tx", "prove", p.commit("set a 1").String(), "--result", "--api", p.client.Addr()}
+	prove := []string{"tx", "prove", p.commit("set a 1").String(), "--result", "--file", "proof.pem", "--api", p.client.Addr()}
 
 	p.beginPeriod()
 	p.beginPeriod()
@@ -32,7 +32,6 @@ func TestSoakOlderOrderers(t *testing.T) {
 		return len(s.App.Snapshots.Missing) == 2 && s.App.Snapshots.Uncertified >= 2
 	})
 	for _, text := range []string{p.do("status", "--api", p.client.Addr()), p.run(prove...).Err} {
-		t.Log(text)
 		n.wantText(text, first.id, second.id)
 	}
 
@@ -42,7 +41,7 @@ func TestSoakOlderOrderers(t *testing.T) {
 	n.older = 1
 	second.wantWorking()
 	n.snapshot()
-	clitest.Write(t, p.do(prove...), n.dir, "proof.pem")
+	p.do(prove...)
 	p.do("proof", "verify", "proof.pem", "--genesis", n.genesisPath())
 }
 

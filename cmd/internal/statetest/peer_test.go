@@ -97,14 +97,15 @@ type status = apipb.GetStatusResponse
 // await waits until the peer's status meets a condition, and returns it.
 func (p *peer) await(what string, holds func(*status) bool) *status {
 	p.t.Helper()
-	for deadline := time.Now().Add(p.patience); ; time.Sleep(pollInterval) {
+	for begun := time.Now(); ; {
 		s, err := p.client.Status(p.ctx)
 		if err == nil && holds(s) {
 			return s
 		}
-		if time.Now().After(deadline) || p.ctx.Err() != nil {
+		if time.Since(begun) > p.patience || p.ctx.Err() != nil {
 			p.t.Fatalf("%s: waited in vain until %s: %v, %v\n%s\n%s", p.name, what, s, err, &p.node.log, &p.app.log)
 		}
+		time.Sleep(pollInterval + time.Since(begun)/200) // a long wait must not keep the peer busy
 	}
 }
 

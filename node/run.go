@@ -111,7 +111,7 @@ func runPart(ctx context.Context, name string, run func(context.Context) error) 
 func (n *Node) startParts(part func(name string, run func(context.Context) error)) {
 	part("network", func(ctx context.Context) error { return n.host.Run(ctx, n.driver) })
 	part("dissemination", n.driver.Run)
-	part("state exchange", n.exchange.Run)
+	part("state exchange", func(ctx context.Context) error { return runExchange(ctx, n) })
 	part("census", n.updateMembers)
 	part("catch-up", func(ctx context.Context) error {
 		// On an idle network no block makes the pool drop the transactions of removed writers.

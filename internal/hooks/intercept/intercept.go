@@ -10,6 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/internal/p2p/request"
 	"grapevine/p2p/wire"
+	"grapevine/proof"
 )
 
 // Hooks are called by a node, concurrently. Each is optional. Only Incoming and Requests may block.
@@ -30,7 +31,12 @@ type Hooks struct {
 	Requests func(ctx context.Context, network request.Network)
 	// Answer returns the stream from which the node reads a request of state/1, and to which it writes the answer.
 	Answer func(request.Stream) request.Stream
+	// Prover is called once, with what the API would use. A node on simulated links has no API.
+	Prover func(Prove)
 }
+
+// Prove proves the result of the transaction at an index of a block.
+type Prove func(ctx context.Context, height uint64, index int) (*proof.Result, error)
 
 type key struct{}
 

@@ -34,6 +34,7 @@ type setup struct {
 	Equivocate bool     `json:",omitempty"` // a sole orderer signs variants of its headers, and may rightly halt the network
 
 	Lasting *conditions `json:",omitempty"` // of a case that measures harm
+	State   *stateSetup `json:",omitempty"` // of a case about certified state
 }
 
 // archive is the peer that keeps all blocks, if any peer does.

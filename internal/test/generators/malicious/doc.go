@@ -25,5 +25,9 @@
 // honest transactions, in the heap and upload of honest peers, and in depositions of correct leaders. A harm counts if three pairs of runs
 // show it. To add a strategy, describe it in lastingcases_test.go, and carry it out in strategies_test.go.
 //
+// A third generator (state_test.go) gives all peers an application with snapshots. The member alters its answers of state/1, and floods
+// others with requests (statefaults_test.go). Snapshots must still be certified and results proved, a newcomer must restore the right
+// state from unaltered bytes, and no honest peer may be penalized or convicted.
+//
 // Package explore has the flags that select seeds and replay a case. GRAPEVINE_TEST_LOG=1 adds the nodes' debug logs to a replay.
 package malicious

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -24,6 +25,7 @@ import (
 	"grapevine/internal/hooks/intercept"
 	"grapevine/internal/test/generators/explore"
 	"grapevine/internal/test/simlinks"
+	"grapevine/internal/test/testapp"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"
@@ -45,6 +47,7 @@ type world struct {
 	peers   []*peer
 	hosts   sync.Map // the peers by number, for their sockets
 	member  *member
+	liar    *liar // nil without applications
 	nonce   uint64
 	healed  atomic.Bool // no packets are lost any more
 
@@ -60,6 +63,8 @@ type peer struct {
 	number   int
 	config   node.Config
 	node     *node.Node
+	app      *testapp.Snapshotting // nil: it has none
+	prove    intercept.Prove
 	offline  atomic.Int32   // the number of its present outages
 	blocked  []int          // the peers to which it has no link
 	pruned   bool           // by a step
@@ -88,7 +93,7 @@ func newWorld(t *testing.T, s setup) *world {
 		w: w, parser: parser{network: w.genesis.ID(), key: keyOf(0), forge: s.Role != soleOrderer || s.Equivocate}, corpus: corpus{},
 	}}
 	w.makeHistory()
-	if s.Lasting == nil {
+	if s.Lasting == nil && s.State == nil {
 		w.member.recordSamples(w.history)
 	}
 	w.net = simlinks.New(w.latency, w.lost)
@@ -162,6 +167,9 @@ func (w *world) addPeer(height, keep uint64) *peer {
 		p.config.Memory = ledger.NewMemory()
 	}
 	w.fillLedger(p, height)
+	if w.setup.State != nil {
+		w.addApp(p)
+	}
 	w.peers = append(w.peers, p)
 	return p
 }
@@ -179,6 +187,9 @@ func (w *world) logger(peer int) *slog.Logger {
 	check := func(_ []string, a slog.Attr) slog.Attr {
 		if peer != 0 && a.Key == slog.MessageKey && a.Value.String() == "message of a size that peers refuse" { // no hook sees it
 			explore.Fail(sendsMalformed, "peer %d: %s", peer, a.Value)
+		}
+		if peer != 0 && strings.Contains(a.Value.String(), "the application has diverged") {
+			explore.Fail("an honest replica is convicted", "peer %d: %s", peer, a.Value)
 		}
 		return a
 	}
@@ -215,6 +226,9 @@ func (w *world) attach(p *peer) {
 	}
 	w.hosts.Store(p.number, p)
 	w.net.Attach(&p.config, p.number, rate, rate)
+	if w.setup.State != nil && w.setup.Lasting != nil {
+		w.attachForMeasurement(p, rate)
+	}
 }
 
 func (w *world) start(p *peer) {
@@ -239,7 +253,10 @@ func (w *world) start(p *peer) {
 		}
 		return [][]byte{msg}
 	}}
-	if p.number == 0 {
+	hooks.Prover = func(prove intercept.Prove) { p.prove = prove }
+	if p.number == 0 && w.liar != nil {
+		hooks = w.liar.hooks()
+	} else if p.number == 0 {
 		hooks = w.member.hooks()
 	}
 	run := simlinks.Start(intercept.With(w.t.Context(), hooks), func(ctx context.Context) error {

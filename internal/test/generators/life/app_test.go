@@ -34,9 +34,9 @@ var appActions = []action{
 	{hangAppAction, 0, onApp((*peer).hangApp)},
 }
 
-// addApps gives the peers of a life applications, and adds steps for them. The anchor then keeps all blocks, as a newcomer needs them.
+// addApps gives the peers of a life applications, and adds steps for them.
 func addApps(rng *rand.Rand, s *setup, steps []step) []step {
-	s.Apps, s.AnchorKeep = true, 0
+	s.Apps = true
 	for range 2 + rng.IntN(5) {
 		action := choose(rng, killAppAction, restartAppAction, restartAppAction, crashAppAction, crashAppAction, hangAppAction)
 		steps = slices.Insert(steps, rng.IntN(len(steps)+1), step{Action: action, Peer: rng.IntN(60), Arg: rng.IntN(720), Millis: rng.IntN(3000)})
@@ -45,11 +45,11 @@ func addApps(rng *rand.Rand, s *setup, steps []step) []step {
 }
 
 // newApp returns the application of a peer, or nil.
-func (w *network) newApp(number int) *testapp.App {
+func (w *network) newApp(number int) *testapp.Snapshotting {
 	if !w.setup.Apps {
 		return nil
 	}
-	return &testapp.App{Anonymous: number%2 == 1, Volatile: number%3 == 2}
+	return &testapp.Snapshotting{App: &testapp.App{Anonymous: number%2 == 1, Volatile: number%3 == 2}, Padding: 20 << 10}
 }
 
 // onApp returns an action that applies if peers have applications.
@@ -112,7 +112,7 @@ func (w *network) startApps() {
 
 // applyAppRemedy does what the manual advises if a restored peer does not know its application's state.
 func (p *peer) applyAppRemedy() {
-	if p.app == nil || !strings.Contains(fmt.Sprint(p.node().Ready()), "this peer has not executed that block") {
+	if p.app == nil || p.applySnapshotRemedy() || !strings.Contains(fmt.Sprint(p.node().Ready()), "this peer has not executed that block") {
 		return
 	}
 	if !p.hasForgot.Load() {
@@ -129,13 +129,11 @@ func (w *network) checkApps() {
 	if !w.setup.Apps {
 		return
 	}
-	var hash []byte
-	tip, txs := w.anchor().height(), map[*block.Tx]uint64{}
+	tip, txs := w.history.delivered.Load(), map[*block.Tx]uint64{}
+	hash, _ := w.history.outcomeAt(tip)
 	for height := uint64(1); height <= tip; height++ {
-		b, err := w.anchor().ledger().Block(height)
-		w.must(err)
-		if hash = testapp.Hash(hash, b.ID(), b.Txs); b.Txs[0].Kind == block.KindPayload {
-			txs[b.Txs[0]] = height
+		if _, first := w.history.outcomeAt(height); first.Kind == block.KindPayload {
+			txs[first] = height
 		}
 	}
 	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
@@ -146,8 +144,11 @@ func (w *network) checkApps() {
 			w.fail("an application has a wrong state", "%v has %x at height %d, want %x at height %d: %v", p, answer.Data, height, hash, tip, err)
 		}
 		for t, height := range txs {
+			if height < p.ledger().Base() { // the peer may not know the transaction, and would wait for it
+				continue
+			}
 			got, _, err := p.node().Result(ctx, t)
-			if mayLack := p.hasForgot.Load() || height < p.ledger().Base(); err != nil && mayLack {
+			if mayLack := p.hasForgot.Load() || p.app.Restores.Load() > 0 || height < p.ledger().Base(); err != nil && mayLack {
 				continue
 			}
 			if want := testapp.Result(t); err != nil || !bytes.Equal(got.Data, want.Data) || got.Code != want.Code {

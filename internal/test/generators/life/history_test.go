@@ -8,6 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/internal/test/generators/explore"
+	"grapevine/internal/test/testapp"
 	"grapevine/ledger"
 )
 
@@ -17,14 +18,17 @@ type history struct {
 	delivered atomic.Uint64 // height of the last block that the anchor's application has had
 
 	mu      sync.Mutex
-	blocks  map[uint64]block.ID // by height
-	heights map[block.ID]uint64 // of transactions
-	marked  map[block.ID]bool   // the markers among them
+	blocks  map[uint64]block.ID  // by height
+	heights map[block.ID]uint64  // of transactions
+	marked  map[block.ID]bool    // the markers among them
+	hashes  map[uint64][]byte    // of the application's state, by height
+	firsts  map[uint64]*block.Tx // the first transaction of each block
 }
 
 func (h *history) init(w *network) {
 	h.w, h.blocks, h.heights = w, map[uint64]block.ID{}, map[block.ID]uint64{}
 	h.marked = map[block.ID]bool{}
+	h.hashes, h.firsts = map[uint64][]byte{}, map[uint64]*block.Tx{}
 }
 
 func (h *history) markers() int {
@@ -68,10 +72,23 @@ func (h *history) add(p *peer, height uint64, b *block.Block) {
 
 // deliver is the anchor's application.
 func (h *history) deliver(b *block.Block) {
-	if last := h.delivered.Swap(b.Height); b.Height != last+1 {
+	if last := h.delivered.Load(); b.Height != last+1 {
 		h.w.fail("a stream of blocks has a gap", "OnBlock has block %d after block %d", b.Height, last)
 	}
 	h.add(h.w.anchor(), b.Height, b)
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.hashes[b.Height] = testapp.Hash(h.hashes[b.Height-1], b.ID(), b.Txs)
+	h.firsts[b.Height] = b.Txs[0]
+	h.delivered.Store(b.Height)
+}
+
+// outcomeAt returns the right hash after a block, and its first transaction. Both are nil until the anchor has delivered the block.
+func (h *history) outcomeAt(height uint64) (hash []byte, first *block.Tx) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.hashes[height], h.firsts[height]
 }
 
 // follow reads a peer's new blocks as a client's stream does, until ctx is done.

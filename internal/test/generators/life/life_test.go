@@ -18,6 +18,8 @@
 //   - No block has a payload of a key that may not write at its height (writers_test.go).
 //   - In the end all peers know the current tags of all others, whatever has become of their homes (tags_test.go).
 //   - Each application gets each block once, and has the state and the results that follow from the chain (app_test.go).
+//   - With snapshots that holds although all peers prune and applications lose their state. In the end the orderers certify a new
+//     snapshot, and each peer proves a result (snapshots_test.go).
 package life
 
 import (
@@ -41,6 +43,7 @@ type setup struct {
 	Writers         bool     // the genesis lists the client and the guest
 	Guest           bool     // see guestKey
 	Apps            bool     // each peer has an application
+	SnapshotSeconds int      // snapshot_interval; zero: the applications have no snapshots
 	Coded           bool     // blocks are erasure-coded
 	Neighbours      int      // how many each peer selects, if the network is no full mesh
 	Lifetime        uint64   // max_lifetime of the genesis
@@ -113,6 +116,7 @@ func live(t *testing.T, c explore.Case[setup, step]) {
 	}
 	w.logf("the operators bring all peers back")
 	w.settle()
+	w.checkCertificates()
 	w.checkApps()
 	w.checkOldBlocks()
 	w.checkTags()
@@ -152,7 +156,10 @@ func generate(seed uint64) (setup, []step) {
 	}
 	steps = addWriters(seed, &s, steps)
 	steps = addTags(rng, steps)
-	if seed%3 == 0 {
+	if hasSnapshots(seed) {
+		steps = addSnapshots(rng, &s, addApps(rng, &s, steps))
+	} else if seed%3 == 0 {
+		s.AnchorKeep = 0 // a newcomer needs all blocks
 		steps = addApps(rng, &s, steps)
 	}
 	if explore.UsesBFT(seed) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/hooks/intercept"
 	"grapevine/internal/hooks/ledgerhook"
 	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testapp"
@@ -33,8 +35,8 @@ type peer struct {
 	backup   *backup // the last one; nil: none
 	image    *backup // the last copy of the whole home; nil: none
 	starts   uint64
-	app      *testapp.App // nil: it has none
-	appHangs atomic.Int32 // counts its calls that hang
+	app      *testapp.Snapshotting // nil: it has none
+	appHangs atomic.Int32          // counts its calls that hang
 
 	oldCopyUntil uint64 // it counts as a faulty orderer until the chain has this height
 
@@ -55,6 +57,7 @@ type process struct {
 	home    *home
 	started time.Time
 	run     *simlinks.Process
+	prove   intercept.Prove
 	stopped atomic.Bool // the operator has stopped it, or is doing so
 
 	isStranded atomic.Bool // it has logged that no peer has its next block
@@ -104,7 +107,10 @@ func (p *peer) config(proc *process) node.Config {
 	}
 	w.links.Attach(&cfg, p.host, simlinks.UsualRate, simlinks.UsualRate)
 	if p.app != nil {
-		cfg.App, cfg.AppTrust = p.app, p.appTrust
+		cfg.App, cfg.AppTrust = p.app.App, p.appTrust
+	}
+	if w.setup.SnapshotSeconds > 0 {
+		cfg.App, cfg.SnapshotInterval = p.app, w.setup.snapshotInterval()
 	}
 	if timeouts := w.setup.TimeoutMillis; len(timeouts) > 0 {
 		cfg.Cutter.Timeout = time.Duration(variant(p.number, timeouts...)) * time.Millisecond
@@ -144,7 +150,16 @@ func (p *peer) start() {
 	}
 	p.starts, p.resetLock, p.appTrust = p.starts+1, false, 0
 	p.process.Store(proc)
-	proc.run = simlinks.Start(w.t.Context(), func(ctx context.Context) error {
+	hooks := intercept.Hooks{
+		Prover: func(prove intercept.Prove) { proc.prove = prove },
+		Penalty: func(other wire.PeerID, _, detail string) bool {
+			if strings.HasPrefix(detail, "state ") {
+				w.fail("an honest peer is penalized in state/1", "%v penalizes %s: %s", p, other, detail)
+			}
+			return false
+		},
+	}
+	proc.run = simlinks.Start(intercept.With(w.t.Context(), hooks), func(ctx context.Context) error {
 		var following sync.WaitGroup
 		defer following.Wait()
 		following.Go(func() { w.history.follow(ctx, p, proc.ledger) })

@@ -109,7 +109,8 @@ Usage: scripts/soak.sh --long
   --malicious D instead of a testnet: for the duration D (default 10m), a malicious member
                 sends variants of every message to whole nodes in virtual time, with new
                 seeds. Beside that, it keeps up random strategies: what do they cost honest
-                peers in latency, heap, upload and leaders? A finding is shrunk, and printed
+                peers in latency, heap, upload and leaders? And it lies about snapshots and
+                results. A finding is shrunk, and printed
                 with the command that replays it. With bft after the duration all networks
                 use BFT, with raft none
   --follower N  instead of a testnet: among N whole nodes (default 30) in virtual time, one of
@@ -302,7 +303,7 @@ adversary() {
 
 malicious() {
 	generated --malicious "$@"
-	exec go test -count=1 -v -run '^TestLarge' -parallel 2 -timeout 0 ./internal/test/generators/malicious -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
+	exec go test -count=1 -v -run '^TestLarge' -parallel 3 -timeout 0 ./internal/test/generators/malicious -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
 }
 
 follower() {

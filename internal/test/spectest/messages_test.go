@@ -1,7 +1,9 @@
 package spectest
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"math"
 	"regexp"
 	"strconv"
@@ -15,6 +17,8 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/message/messagepb"
 	"grapevine/genesis"
+	"grapevine/internal/app/exchange"
+	"grapevine/internal/app/exchange/exchangepb"
 	"grapevine/internal/p2p/reach"
 	"grapevine/internal/p2p/reach/reachpb"
 	"grapevine/internal/test/testkit"
@@ -42,11 +46,25 @@ var envelopeDecoders = map[protoreflect.Name]decoder{
 	"Inquiry": func(b []byte) error { _, err := reach.DecodeInquiry(b); return err },
 	"Finding": func(b []byte) error { _, err := reach.DecodeFinding(b); return err },
 	"Blocks":  laneDecoder(wire.Blocks), "Bodies": laneDecoder(wire.Bodies), "Catchup": laneDecoder(wire.Catchup), "Pool": laneDecoder(wire.Txs),
+
+	"StateRequest": func(b []byte) error { _, err := exchange.ReadRequest(inFrames(b)); return err },
+	"StateAnswer":  func(b []byte) error { _, err := exchange.ReadAnswer(inFrames(b)); return err },
+	"StateOffer":   func(b []byte) error { _, err := exchange.ReadAnswer(inFrames(oneOfferFollows, b)); return err },
+}
+
+var oneOfferFollows = protowire.AppendVarint(protowire.AppendTag(nil, 4, protowire.VarintType), 1)
+
+func inFrames(messages ...[]byte) io.Reader {
+	var stream bytes.Buffer
+	for _, m := range messages {
+		_ = wire.NewWriter(&stream).Write(m) // a buffer does not fail
+	}
+	return &stream
 }
 
 // messageTypes returns all types of messages between peers.
 func messageTypes() (all []protoreflect.MessageDescriptor) {
-	for _, m := range []protoreflect.ProtoMessage{&wirepb.Control{}, &memberpb.Message{}, &messagepb.Blocks{}, &reachpb.Inquiry{}} {
+	for _, m := range []protoreflect.ProtoMessage{&wirepb.Control{}, &memberpb.Message{}, &messagepb.Blocks{}, &reachpb.Inquiry{}, &exchangepb.StateRequest{}} {
 		list := m.ProtoReflect().Descriptor().ParentFile().Messages()
 		for i := range list.Len() {
 			all = append(all, list.Get(i))

@@ -11,6 +11,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/app/certificate"
+	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/execution"
 	"grapevine/internal/app/snapshots"
 	"grapevine/internal/app/transfer"
@@ -21,6 +22,8 @@ const (
 	askedForSnapshots = 16
 	// blockTimeout is how long a search waits while none of the blocks above a snapshot arrives.
 	blockTimeout = 30 * time.Second
+	// connectTimeout is how long after its start a peer waits for the orderers' answers.
+	connectTimeout = 15 * time.Second
 )
 
 // search is one call of Find.
@@ -122,6 +125,9 @@ func (s *search) inNetwork(ctx context.Context) (*snapshots.Snapshot, error) {
 		state := s.cfg.Ledger.State()
 		options := s.choice.options(state.Rules(), s.held(), answers)
 		best := s.choice.best(state.Rules(), options)
+		if best == nil && s.mayHearMore(answers, state.Rules()) {
+			return nil, execution.Progress("the peer connects to the orderers, to ask them for a snapshot")
+		}
 		if best == nil {
 			return nil, cmp.Or(failure, errNoneCertified(options, state.Rules()))
 		}
@@ -134,6 +140,21 @@ func (s *search) inNetwork(ctx context.Context) (*snapshots.Snapshot, error) {
 		failure = cmp.Or(failure, fmt.Errorf("the snapshot at height %d cannot be used: %w", best.height, err))
 	}
 	return nil, ctx.Err()
+}
+
+// mayHearMore reports whether the peer has just started, and no quorum of the orderers has answered. After a quick restart its ledger
+// is at the network's height before it has a neighbour, and it would replay the whole chain.
+func (s *search) mayHearMore(answers []answer, rules *chain.Rules) bool {
+	unheard := 0
+	for _, a := range answers {
+		_, isRefusal := errors.AsType[exchange.Refusal](a.err)
+		hasAnswered := a.err == nil || isRefusal || errors.Is(a.err, exchange.ErrOldPeer)
+		if !hasAnswered && rules.IsOrderer(a.member) {
+			unheard++
+		}
+	}
+	hasQuorum := len(rules.Orderers)-unheard >= rules.Threshold
+	return !hasQuorum && time.Since(s.started) < connectTimeout
 }
 
 // errNoneCertified names no manifest, since an operator must not vouch for what some member claims.

@@ -47,6 +47,7 @@ type Config struct {
 type Keeper struct {
 	cfg     Config
 	tracker tracker
+	started time.Time
 	// hasSnapshots is set once the application is known to make snapshots.
 	hasSnapshots atomic.Bool
 	taken        chan struct{} // has an element after a candidate was stored
@@ -57,7 +58,7 @@ const pollInterval = time.Second
 
 // New returns a keeper.
 func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, tracker: tracker{log: cfg.Logger}, taken: make(chan struct{}, 1)}
+	return &Keeper{cfg: cfg, started: time.Now(), tracker: tracker{log: cfg.Logger}, taken: make(chan struct{}, 1)}
 }
 
 // Run copies and certifies snapshots until ctx is done. No failure ends it.

@@ -111,8 +111,7 @@ func (l *liar) alter(asked exchange.Request, r *reply) {
 
 // forge returns the hash of a false manifest for the state of a true one. The hash is the lower one, which would win a tie.
 func (l *liar) forge(genuine block.ID) block.ID {
-	store, _ := snapshots.Open(filepath.Join(l.dir, homefile.Snapshots), nil) // the node may be deleting one
-	s := store.Find(genuine)
+	s := snapshotsIn(l.dir).Find(genuine)
 	if s == nil {
 		return block.ID{1}
 	}
@@ -128,6 +127,11 @@ func (l *liar) forge(genuine block.ID) block.ID {
 	return m.Hash()
 }
 
+func snapshotsIn(home string) *snapshots.Store {
+	store, _ := snapshots.Open(filepath.Join(home, homefile.Snapshots), nil) // the node may be deleting one
+	return store
+}
+
 // client returns the means to ask as an honest peer does.
 func (l *liar) client() exchange.Peers {
 	return exchange.New(l.network, l.w.genesis.ID(), slog.New(slog.DiscardHandler))
@@ -137,25 +141,26 @@ func (l *liar) client() exchange.Peers {
 const floodStreams = 20
 
 // flood floods some peers until ctx is done.
-func (l *liar) flood(ctx context.Context, f stateFlood, victims []*peer) {
+func (l *liar) flood(ctx context.Context, f stateFlood, victims []*peer) (flooded int) {
 	var flooding sync.WaitGroup
 	defer flooding.Wait()
 	for _, p := range victims {
-		key := keyOf(p.number).Public()
-		offers, _ := l.client().Offers(ctx, key) // it may have cut the member off
-		if len(offers) == 0 {
+		key, held := keyOf(p.number).Public(), snapshotsIn(p.config.Dir).All()
+		if len(held) == 0 {
 			continue
 		}
+		offer := exchange.Offer{Height: held[0].Height(), Manifest: held[0].Hash}
 
-		explore.Count(f.name, 1)
+		flooded++
 		for i := range floodStreams {
 			flooding.Go(func() {
 				for rng := newRand(uint64(i), 0); sleep(ctx, 10*time.Millisecond); {
-					l.send(ctx, key, f.draw(rng, offers[0]), f)
+					l.send(ctx, key, f.draw(rng, offer), f)
 				}
 			})
 		}
 	}
+	return flooded
 }
 
 func (l *liar) send(ctx context.Context, to block.PublicKey, r exchange.Request, f stateFlood) {

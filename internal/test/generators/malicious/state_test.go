@@ -16,7 +16,6 @@ import (
 	"grapevine/coding"
 	"grapevine/internal/app/certificate"
 	"grapevine/internal/app/exchange"
-	"grapevine/internal/app/snapshots"
 	"grapevine/internal/app/transfer"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/hooks/ledgerhook"
@@ -183,7 +182,7 @@ func (w *world) runStateStep(s stateStep) {
 	defer flooding.Wait()
 	for _, f := range stateFloods {
 		if slices.Contains(s.Faults, f.name) {
-			flooding.Go(func() { w.liar.flood(ctx, f, w.peers[1:3]) }) // each quorum of honest orderers has one of them
+			flooding.Go(func() { explore.Count(f.name, w.liar.flood(ctx, f, w.peers[1:3])) }) // each quorum of honest orderers has one of them
 		}
 	}
 
@@ -197,8 +196,8 @@ func (w *world) runStateStep(s stateStep) {
 // awaitCertificate waits until the archive's newest snapshot is certified.
 func (w *world) awaitCertificate() {
 	isCertified := func() bool {
-		store, _ := snapshots.Open(filepath.Join(w.peers[archive].config.Dir, homefile.Snapshots), nil) // the node may be deleting one
-		return len(store.All()) > 0 && store.All()[0].WasCertified(w.state)
+		held := snapshotsIn(w.peers[archive].config.Dir).All()
+		return len(held) > 0 && held[0].WasCertified(w.state)
 	}
 	if !w.await(time.Minute, isCertified) {
 		explore.Fail("a snapshot is not certified", "%s", w.status())

@@ -97,7 +97,15 @@ func (w *stateNetwork) tamperWithSigner(i int, tamper func(*certificate.Outcome)
 		return outcome, certificate.OfOutcome(outcome).Sign(nodeKey(i), w.genesis.ID()), err
 	})
 	w.run(i)
+	w.awaitAllNeighbours(i)
+}
+
+// awaitAllNeighbours waits until a restarted node is ready, and connected to all others.
+func (w *stateNetwork) awaitAllNeighbours(i int) {
 	w.awaitReadyAt(i)
+	w.waitFor(time.Minute, "all nodes are neighbours", func() bool {
+		return !slices.ContainsFunc(w.nodes, func(n *node.Node) bool { return len(n.Neighbours()) < len(w.nodes)-1 })
+	})
 }
 
 func (w *stateNetwork) wantRefusal(i int, height uint64, want exchange.Refusal) {
@@ -201,6 +209,7 @@ func TestLargeFaultySignerNeitherDelaysNorFalsifiesProofs(t *testing.T) {
 				}
 
 				w.reconfigure(1, withoutApplication)
+				w.awaitAllNeighbours(1)
 				_, err := w.proveResult(4, w.include(4, w.tx("two are missing")))
 				for i, reason := range []string{fault.reason, "it runs no application"} {
 					if want := genesis.PeerID(nodeKey(i).Public()) + ": " + reason; !strings.Contains(fmt.Sprint(err), want) {

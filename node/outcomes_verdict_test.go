@@ -43,7 +43,7 @@ func (m misreporting) Execute(ctx context.Context, b app.Block) (app.Outcome, er
 
 func (w *stateNetwork) misreport(i int) {
 	w.reconfigure(i, func(c *node.Config) { c.App = misreporting{w.apps[i], uint32(100 + i)} })
-	w.awaitReadyAt(i)
+	w.awaitAllNeighbours(i)
 }
 
 // closeNetwork closes the network, and lists further members that never report a state.
@@ -150,6 +150,10 @@ func outnumbered(w *stateNetwork, snapshot string) {
 	}
 	if snapshot != "below" {
 		w.awaitCertified(0, height)
+		w.reconfigure(3, func(c *node.Config) { // it would prefer its own, older snapshot
+			testkit.NoError(w.t, os.RemoveAll(filepath.Join(c.Dir, "snapshots")))
+		})
+		w.awaitConviction(3)
 	}
 	w.correct(3)
 	w.awaitReadyAt(3)

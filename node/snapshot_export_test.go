@@ -9,7 +9,12 @@ import (
 )
 
 // SnapshotStatus returns the status of a node's snapshots.
-func SnapshotStatus(n *Node) statesync.Status { return n.snapshots.Status() }
+func SnapshotStatus(n *Node) statesync.Status {
+	if n.snapshots == nil {
+		return statesync.Status{}
+	}
+	return n.snapshots.Status()
+}
 
 // FillSnapshotDisk makes snapshots see a disk with little more room than the ledger needs, while isFull returns true.
 func FillSnapshotDisk(t *testing.T, isFull func() bool) {

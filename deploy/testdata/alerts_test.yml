@@ -17,3 +17,19 @@ tests:
               summary: a has no certified snapshot of the last 2 periods, so its ledger grows
               description: Its status names the problem, or the orderers that have not signed. See docs/snapshots.md.
       - {alertname: GrapevineSnapshotsUncertified, eval_time: 26m}
+
+  # The orderers disagree from minute 2 to minute 5.
+  - interval: 1m
+    input_series:
+      - series: grapevine_app_uncertified_height{job="grapevine", instance="a"}
+        values: 0 0 7 9 9 0
+    alert_rule_test:
+      - {alertname: GrapevineResultsUncertified, eval_time: 2m}
+      - alertname: GrapevineResultsUncertified
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: grapevine, instance: a}
+            exp_annotations:
+              summary: a finds no quorum of orderers that agrees on a block's results
+              description: Its status names the block and the missing orderers. See "When there is no proof" in docs/proofs.md.
+      - {alertname: GrapevineResultsUncertified, eval_time: 5m}

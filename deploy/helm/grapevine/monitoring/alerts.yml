@@ -115,7 +115,7 @@ groups:
           summary: "{{ $labels.instance }} has no certified snapshot of the last {{ $value }} periods, so its ledger grows"
           description: Its status names the problem, or the orderers that have not signed. See docs/snapshots.md.
 
-      - alert: GrapevineResultsNotCertified
+      - alert: GrapevineResultsUncertified
         expr: grapevine_app_uncertified_height{job=~"grapevine.*"} > 0
         for: 1m
         labels: {severity: warning}

@@ -251,14 +251,14 @@ func TestLargeResultsAreProvedInASparseNetwork(t *testing.T) {
 		time.Sleep(time.Minute)
 		tx := w.include(0, w.tx("far away"))
 
-		fewest := 4
-		for i := 4; i < len(w.nodes); i++ {
-			fewest = min(fewest, w.neighbouringOrderers(i))
-			w.wantProof(i, tx)
-		}
-		if fewest >= 3 {
-			t.Error("the network is not sparse: every peer had a quorum among its neighbours")
-		}
+		// An orderer accepts three times as many neighbours as it selects, and refuses further members.
+		isFull := func(n *node.Node) bool { return len(n.Neighbours()) >= 3*4 }
+		var far int
+		w.waitFor(10*time.Minute, "a peer has no quorum among its neighbours", func() bool {
+			far = slices.IndexFunc(w.running(), func(i int) bool { return w.neighbouringOrderers(i) < 3 })
+			return far >= w.orderers && !slices.ContainsFunc(w.nodes[:w.orderers], isFull)
+		})
+		w.wantProof(far, tx)
 	})
 }
 

@@ -57,10 +57,11 @@ func TestSoakCosmosSnapshots(t *testing.T) {
 func newSnapshotChain(t *testing.T, p sdkProgram) *snapshotChain {
 	c := &snapshotChain{killer: &killer{
 		sdkChain: newSDKChain(t, p, 1, snapshotAccounts),
-		appFlags: fmt.Sprint("--log_level info --log_format json --state-sync.snapshot-keep-recent 2 --state-sync.snapshot-interval ", snapshotBlocks),
+		appFlags: fmt.Sprint("--log_level info --log_format json --min-retain-blocks 1 --state-sync.snapshot-keep-recent 2 --state-sync.snapshot-interval ", snapshotBlocks),
 		hashes:   map[uint64]string{},
 		counts:   map[string]int{},
 	}}
+	c.shortenEvidence()
 	down := c.up(local.Config{Settings: map[string]string{"gateway": "true", "keep": "1", "snapshot_interval": snapshotPeriod.String()}})
 	if p == wasmd {
 		c.storeContract()
@@ -73,6 +74,18 @@ func newSnapshotChain(t *testing.T, p sdkProgram) *snapshotChain {
 		c.replicas = append(c.replicas, c.newReplica(peer))
 	}
 	return c
+}
+
+// shortenEvidence changes the genesis, by which the SDK would retain 100,000 blocks.
+func (c *snapshotChain) shortenEvidence() {
+	raw, err := os.ReadFile(c.genesis())
+	var g object
+	must(c.t, errors.Join(err, json.Unmarshal(raw, &g)))
+
+	params := g["consensus"].(object)["params"].(object)
+	params["evidence"].(object)["max_age_num_blocks"] = "1"
+	raw, err = json.Marshal(g)
+	must(c.t, errors.Join(err, os.WriteFile(c.genesis(), raw, 0o644)))
 }
 
 // storeContract instantiates one of the contracts that wasmd has for its own tests.
@@ -160,8 +173,9 @@ func (c *snapshotChain) awaitCertified(height uint64, replicas ...replica) {
 }
 
 func (c *snapshotChain) prune() {
-	c.certifyNext()
-	c.certifyNext()
+	for range 3 { // the SDK retains the blocks of two intervals
+		c.certifyNext()
+	}
 	for _, r := range c.replicas {
 		eventually(c.ctx, c.t, func() error {
 			s, err := c.checkedStatus(r)

@@ -149,3 +149,23 @@ func TestGatewayWorksAfterARestore(t *testing.T) {
 	w.eventually(func() error { return get(txOf("new"), `"height":"9"`) })
 	w.must(get("block_results?height=9", `"code":0`))
 }
+
+// After a kill between two of its stores, the Cosmos SDK panics at each start.
+func TestResetIsAdvisedIfAHalfRestoredApplicationDoesNotStart(t *testing.T) {
+	const infoRequest = 3
+	synctest.Test(t, func(t *testing.T) {
+		w := newNetwork(t, pruned)
+		r := w.add()
+		r.sdk.SetFault(abci.ApplyRequest, abci.Exception)
+		w.start(r)
+		w.awaitAdvice(r, "incomplete")
+		w.kill(r)
+
+		r.sdk.SetFault(infoRequest, func(int) []byte {
+			r.sdk.Crash()
+			return nil
+		})
+		w.start(r)
+		w.awaitAdvice(r, "reset the application")
+	})
+}

@@ -17,6 +17,9 @@ import (
 // synchronize asks the application for its state, and accepts it if it belongs to this chain.
 func (r *Runner) synchronize(ctx context.Context) error {
 	state, err := r.info(ctx)
+	if err != nil && r.hasMarker() { // the Cosmos SDK, for example, does not start with some of its stores restored
+		return fmt.Errorf("%w; its restore from a snapshot is incomplete, so if it cannot start, reset the application by moving its state aside", err)
+	}
 	if err != nil {
 		return err
 	}

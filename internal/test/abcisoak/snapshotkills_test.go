@@ -115,19 +115,24 @@ func (c *snapshotChain) killDuringRestore(f fault) {
 	c.revive(f, height)
 }
 
+// reactionTime is the operator's. It lets the peer meet what a kill has left, before a reset removes that.
+const reactionTime = 8 * time.Second
+
 // revive starts the victims, follows the peer's advice at most once, and checks the state as soon as the replica is ready.
 func (c *snapshotChain) revive(f fault, height uint64) {
 	for _, victim := range f.victims {
 		victim.start(c.t)
 	}
 
-	isRemedied := false
+	begun, isRemedied := time.Now(), false
 	eventually(c.ctx, c.t, func() error {
 		s, err := c.checkedStatus(f.replica)
 		if err != nil || s.Ready && s.App.Height == height {
 			return err
 		}
-		isRemedied = isRemedied || c.follow(f.replica, s.App.Problem)
+		if !isRemedied && time.Since(begun) > reactionTime {
+			isRemedied = c.follow(f.replica, s.App.Problem)
+		}
 		return fmt.Errorf("%s is not ready at height %d: %v: %s", f.Name(), height, s.App, s.Reason)
 	})
 

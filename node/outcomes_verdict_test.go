@@ -18,6 +18,7 @@ import (
 	"grapevine/internal/app/certificate"
 	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/outcomes"
+	"grapevine/internal/files/dirglob"
 	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testapp"
 	"grapevine/internal/test/testkit"
@@ -188,7 +189,7 @@ func TestLargeOnlyARepairEndsAConviction(t *testing.T) {
 		// It loses its ledger, and its results. The others return, and do not confirm its state.
 		w.reconfigure(3, func(c *node.Config) {
 			c.Memory, c.AppTrust = ledger.NewMemory(), height+1
-			for _, segment := range testkit.Must(filepath.Glob(filepath.Join(c.Dir, "results", "*.results"))) {
+			for _, segment := range testkit.Must(dirglob.Match(filepath.Join(c.Dir, "results"), "*.results")) {
 				testkit.NoError(t, os.Remove(segment))
 			}
 		})

@@ -8,3 +8,6 @@ GRAPEVINE_API=${api[alice]}
 read -r TX HEIGHT < <(peer tx submit door=open --wait -o json | jq -r '.txs[0] | "\(.id) \(.height)"')
 follow docs/applications.md#results-and-queries 1
 [[ $(peer query door --min-height "$HEIGHT") == *open* ]]
+
+cp .testnet/peer-0/genesis.json .
+run docs/proofs.md#results 1

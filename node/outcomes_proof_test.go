@@ -128,7 +128,7 @@ func TestLargeEveryPeerProvesResults(t *testing.T) {
 		}
 
 		bare := w.newcomer(withoutApplication)
-		w.awaitReadyAt(bare)
+		w.waitFor(time.Minute, "the new peer has the block", func() bool { return w.committedEverywhere(txs) })
 		state := testkit.Must(node.ProverOf(w.nodes[bare]).ProveState(t.Context(), last.Header.Height))
 		if state.Digest() != last.Digest() || !bytes.Equal(state.StateHash, w.apps[0].State().Hash) {
 			t.Errorf("a peer without an application certifies the hash %x", state.StateHash)

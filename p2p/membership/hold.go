@@ -6,8 +6,9 @@ import (
 	"grapevine/block"
 )
 
-// lingerFor is how long a member stays selected after its last hold, since requests come in series (a guess).
-const lingerFor = 10 * time.Second
+// lingerFor is how long a member stays selected after its last hold, since requests come in series. It is short, since
+// the connection takes one of the member's places.
+const lingerFor = 2 * time.Second
 
 // hold is the reason to stay connected to a member that this peer asks for something.
 type hold struct {
@@ -36,6 +37,7 @@ func (c *Core) Hold(now time.Time, key block.PublicKey) (release func(now time.T
 	return func(now time.Time) {
 		h.users--
 		h.until = now.Add(lingerFor)
+		sel.due = earliest(sel.due, h.until)
 	}
 }
 
@@ -55,6 +57,15 @@ func (sel *selector) selectHeld(now time.Time, want map[block.PublicKey]Contact)
 			delete(sel.holds, key)
 		} else if sel.mayHold(key) {
 			want[key] = Contact{Key: key}
+		}
+	}
+}
+
+// scheduleEndOfHolds makes a selection due when the next hold ends.
+func (sel *selector) scheduleEndOfHolds() {
+	for _, h := range sel.holds {
+		if h.users == 0 {
+			sel.due = earliest(sel.due, h.until)
 		}
 	}
 }

@@ -30,7 +30,8 @@ func TestHeldMemberStaysConnectedUntilItsLastRelease(t *testing.T) {
 	}
 
 	second(s.now)
-	s.run(lingerFor + retryEvery)
+	s.settle(asker)
+	s.run(lingerFor + time.Second)
 	if len(core.selection.holds) > 0 || core.selection.wanted[far.Owner] && !far.selected {
 		t.Error("the member is still held")
 	}

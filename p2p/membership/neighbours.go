@@ -73,6 +73,7 @@ func (sel *selector) run(now time.Time) {
 	}
 	sel.due = sel.retryDue // selectSoon may make the next selection due earlier
 	sel.releaseDrained(now)
+	sel.scheduleEndOfHolds()
 }
 
 // without returns the sorted keys that are in all, but not in except.

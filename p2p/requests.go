@@ -14,7 +14,6 @@ import (
 	"grapevine/block"
 	"grapevine/internal/p2p/penalty"
 	"grapevine/internal/p2p/request"
-	"grapevine/p2p/wire"
 )
 
 var (
@@ -124,8 +123,6 @@ type requestStream struct {
 }
 
 func (s *requestStream) Member() block.PublicKey { return s.link.key() }
-
-func (s *requestStream) Path() wire.Path { return s.link.path(time.Now()) }
 
 func (s *requestStream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)

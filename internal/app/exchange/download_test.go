@@ -185,3 +185,18 @@ func TestEmptyChunksAreDownloaded(t *testing.T) {
 		testkit.NoError(t, w.add().download(source, source))
 	})
 }
+
+func TestSourceRestsAsLongAsItSends(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const chunks, size = 10, 512 << 10
+		source, newcomer := w.addSource(chunks, size), w.add()
+		newcomer.byteTime = time.Microsecond
+		plain := chunks * size * newcomer.byteTime
+
+		began := time.Now()
+		testkit.NoError(t, newcomer.download(source, source))
+		if took := time.Since(began); took < plain*7/4 || took > 2*plain {
+			t.Errorf("one source takes %v, and the link needs %v", took, plain)
+		}
+	})
+}

@@ -20,7 +20,6 @@ import (
 	"grapevine/internal/p2p/penalty"
 	"grapevine/internal/p2p/request"
 	"grapevine/internal/test/testkit"
-	"grapevine/p2p/wire"
 )
 
 func TestMain(m *testing.M) { os.Exit(testkit.Run(m)) }
@@ -62,7 +61,6 @@ type peer struct {
 	isDown    atomic.Bool
 	penalties atomic.Int32 // that others have given it
 	asked     atomic.Int32
-	sent      atomic.Int64
 }
 
 // add adds a peer that answers nothing.
@@ -170,7 +168,6 @@ type pipe struct {
 }
 
 func (s *pipe) Member() block.PublicKey { return s.other.id() }
-func (s *pipe) Path() wire.Path         { return wire.Path{} }
 func (s *pipe) CloseWrite() error       { return s.out.Close() }
 func (s *pipe) Close() error            { return errors.Join(s.out.Close(), s.in.Close()) }
 
@@ -190,7 +187,5 @@ func (s *pipe) Write(p []byte) (int, error) {
 	if s.self.isDown.Load() {
 		return 0, errReset
 	}
-	n, err := s.out.Write(p)
-	s.self.sent.Add(int64(n))
-	return n, err
+	return s.out.Write(p)
 }

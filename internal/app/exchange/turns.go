@@ -73,7 +73,7 @@ func (p *places) addUsers(member block.PublicKey, n int) *semaphore {
 // Each neighbour brings one job at a time, so the neighbours take turns.
 type worker chan time.Time // has the end of the rest while no job runs
 
-// maxRest keeps a stall of the disk from being doubled.
+// maxRest keeps a stall of the disk or of a connection from being doubled.
 const maxRest = time.Second
 
 func newWorker() worker {

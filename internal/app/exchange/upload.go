@@ -13,7 +13,7 @@ import (
 	"grapevine/internal/p2p/request"
 )
 
-// answerBulk sends a manifest or a chunk.
+// answerBulk sends a manifest or a chunk. The rest afterwards leaves the uplink to blocks and votes.
 func (s *server) answerBulk(ctx context.Context, stream request.Stream, r Request, watch *progressWatch) (rest time.Duration, err error) {
 	var answer Answer
 	var body io.ReadCloser

@@ -10,7 +10,6 @@ import (
 
 	"grapevine/block"
 	"grapevine/internal/p2p/penalty"
-	"grapevine/p2p/wire"
 )
 
 // ErrUnsupported is matched if a member does not have the protocol.
@@ -41,6 +40,4 @@ type Stream interface {
 	Reset() error
 	// Member returns the other side.
 	Member() block.PublicKey
-	// Path returns the statistics of the connection.
-	Path() wire.Path
 }

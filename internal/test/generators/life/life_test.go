@@ -72,7 +72,7 @@ func TestLargeLives(t *testing.T) {
 		t.Setenv("TMPDIR", "/dev/shm") // syncs to a disk would take most of the time
 	}
 	counts := explore.Generator[setup, step]{
-		Seeds:  []uint64{6, 8, 13, 31, 61, 689}, // the last life ends with a wiped orderer, which always needs a marker
+		Seeds:  []uint64{6, 8, 9, 12, 13, 31, 61, 689}, // the last life ends with a wiped orderer, which always needs a marker
 		Make:   generate,
 		MaxCPU: 2 * time.Minute, // the longest lives take half a minute
 		Run: func(t *testing.T, c explore.Case[setup, step]) {
@@ -94,6 +94,9 @@ func TestLargeLives(t *testing.T) {
 	}
 	if explore.Fixed() && !t.Failed() && (counts["results"] == 0 || counts[restartAppAction]+counts[crashAppAction] == 0) {
 		t.Error("the lives lack results, or restarts of an application")
+	}
+	if explore.Fixed() && !t.Failed() && (counts["restores"] == 0 || counts["proofs"] == 0) {
+		t.Error("the lives lack restored snapshots, or proofs of results")
 	}
 }
 

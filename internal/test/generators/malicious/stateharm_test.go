@@ -24,7 +24,7 @@ func TestMeasureStateRequests(t *testing.T) {
 	}
 	keepLedgersInMemory(t)
 
-	for _, queue := range []int{0, 100} {
+	for _, queue := range []int{0, 100, 300} {
 		run := func(name string, memberMbits int, disturb func(context.Context, *world)) {
 			t.Run(fmt.Sprintf("fifo=%d/%s", queue, name), func(t *testing.T) {
 				s := stateSetup{Padding: 32<<20 - 200, Seconds: 3600, MemberMbits: memberMbits, FIFOMillis: queue}

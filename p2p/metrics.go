@@ -36,7 +36,7 @@ func newMetrics() *metrics {
 		m.all = append(m.all, v)
 		return v
 	}
-	m.bytes = vec("bytes_total", "Bytes of the lanes' frames and datagrams.", "lane", "direction")
+	m.bytes = vec("bytes_total", "Bytes of the lanes' frames and datagrams, and of the state exchange.", "lane", "direction")
 	messages := vec("messages_total", "Messages on the lanes.", "lane", "direction")
 	m.drops = vec("drops_total", "Dropped outgoing messages.", "lane", "reason")
 	m.offences = vec("offences_total", "Offences of peers.", "offence")

@@ -153,7 +153,7 @@ func TestDamagedChunksAreReportedOnceAndNeverSent(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		sources := []*peer{w.addSource(2, 100), w.addSource(2, 100)}
 		for i, source := range sources {
-			path := testkit.Must(filepath.Glob(fmt.Sprintf("%s/*/%06d.chunk", source.dir, i)))[0]
+			path := filepath.Join(source.dir, "9-"+source.snapshot().Hash.String(), fmt.Sprintf("%06d.chunk", i))
 			testkit.NoError(t, os.WriteFile(path, make([]byte, 100), 0o644))
 			for range 2 {
 				if err := w.add().download(source, source); !errors.Is(err, NotHeld) {

@@ -148,7 +148,7 @@ func (w *network) checkApps() {
 				continue
 			}
 			got, _, err := p.node().Result(ctx, t)
-			if mayLack := p.hasForgot.Load() || p.app.Restores.Load() > 0 || height < p.ledger().Base(); err != nil && mayLack {
+			if mayLack := p.hasForgot.Load() || p.app.Restores.Load() > 0; err != nil && mayLack {
 				continue
 			}
 			if want := testapp.Result(t); err != nil || !bytes.Equal(got.Data, want.Data) || got.Code != want.Code {

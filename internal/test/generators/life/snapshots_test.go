@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -118,13 +119,14 @@ func (w *network) killAt(s step, point string, cause func(*peer, step)) bool {
 // damageChunk alters, shortens or deletes a chunk.
 func (w *network) damageChunk(s step) bool {
 	synctest.Wait()
-	paths, err := filepath.Glob(filepath.Join(w.selected(s).home.dir, homefile.Snapshots, "[0-9]*", "*.chunk"))
+	home := w.selected(s).home.dir
+	paths, err := fs.Glob(os.DirFS(home), homefile.Snapshots+"/[0-9]*/*.chunk")
 	w.must(err)
 	if len(paths) == 0 {
 		return false
 	}
 
-	path := variant(s.Arg, paths...)
+	path := filepath.Join(home, variant(s.Arg, paths...))
 	content, err := os.ReadFile(path)
 	w.must(err)
 	switch variant(s.Arg/6, "alter", "alter", "shorten", "delete") {

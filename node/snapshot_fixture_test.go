@@ -2,8 +2,10 @@ package node_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/app/statesync"
 	"grapevine/internal/hooks/ledgerhook"
@@ -37,6 +40,7 @@ type stateOptions struct {
 	peers, orderers int
 	padding         int
 	keep            uint64
+	lifetime        uint64 // of transactions: a new ledger begins so far below the tip; 0: the default
 }
 
 var (
@@ -57,10 +61,17 @@ func withSnapshots(t *testing.T, o stateOptions, story func(t *testing.T, w *sta
 		ordering = raftOrdering(o.orderers)
 		ordering.Type = o.ordering
 	}
+	definition := *genesisOrderedBy(t, ordering)
+	definition.Limits.MaxLifetime = cmp.Or(o.lifetime, definition.Limits.MaxLifetime)
+	g := testkit.Must(genesis.New(definition))
 
 	synctest.Test(t, func(t *testing.T) {
 		w := &stateNetwork{stateOptions: o, stopped: map[int]bool{}}
-		w.testNetwork = newNetworkConfigured(t, o.peers, ordering, func(_ int, c *node.Config) { w.configure(c) })
+		w.testNetwork = newNetworkConfigured(t, o.peers, ordering, func(_ int, c *node.Config) {
+			c.Genesis = g
+			w.configure(c)
+		})
+		w.genesis = g
 		defer w.end()
 		w.awaitEqualStates()
 		w.grow(1)
@@ -132,7 +143,9 @@ func (w *stateNetwork) grow(blocks int) (height uint64) {
 			}
 			return false
 		})
-		w.commitAt(at, w.tx("more"))
+		w.nonce++
+		fields := block.TxFields{Nonce: w.nonce, Expiry: w.nodes[at].Tip().Height + 10, Payload: []byte("more")}
+		w.commitAt(at, w.sender.SignTx(w.genesis.ID(), fields))
 		height = w.nodes[at].Tip().Height
 	}
 	return height
@@ -204,8 +217,12 @@ func (w *stateNetwork) awaitSnapshotProblem(i int, text string) {
 }
 
 // files returns the paths below a node's snapshots that match a pattern.
-func (w *stateNetwork) files(i int, pattern string) []string {
-	return testkit.Must(filepath.Glob(filepath.Join(w.configs[i].Dir, "snapshots", pattern)))
+func (w *stateNetwork) files(i int, pattern string) (paths []string) {
+	dir := filepath.Join(w.configs[i].Dir, "snapshots")
+	for _, name := range testkit.Must(fs.Glob(os.DirFS(dir), pattern)) {
+		paths = append(paths, filepath.Join(dir, name))
+	}
+	return paths
 }
 
 // damage flips the last bit of each matching file.

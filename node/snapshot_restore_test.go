@@ -153,11 +153,17 @@ func TestLargeSnapshotsTurnedOffRemainRestorable(t *testing.T) {
 }
 
 func TestLargeSnapshotNeedsTheBlocksAboveIt(t *testing.T) {
-	withSnapshots(t, stateOptions{peers: 2}, func(_ *testing.T, w *stateNetwork) {
+	withSnapshots(t, stateOptions{peers: 2, lifetime: 20}, func(t *testing.T, w *stateNetwork) {
 		w.wantRestores(w.newcomer(asBefore), 0) // there is none yet
-		w.certifiedPeriod()
-		w.grow(100)
-		w.wantRestores(w.newcomer(func(c *node.Config) { c.Keep.Blocks = 1 }), 1)
+		w.grow(10)
+		height := w.certifiedPeriod()
+		w.grow(50) // within the period
+
+		late := w.newcomer(func(c *node.Config) { c.Keep.Blocks = 1 })
+		w.wantRestores(late, 1)
+		if base := w.base(late); base > height {
+			t.Errorf("the ledger begins at %d, and a backup or another newcomer needs block %d", base, height)
+		}
 	})
 }
 

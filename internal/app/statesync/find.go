@@ -230,7 +230,7 @@ func (s *search) check(m *certificate.Manifest) error {
 // awaitBlocks has the ledger fetch the blocks above a snapshot, and waits for them.
 func (s *search) awaitBlocks(ctx context.Context, m *certificate.Manifest) error {
 	l, height := s.cfg.Ledger, m.State.Height
-	l.Retain(height + 1)
+	l.Retain(height) // its own block too if a neighbour has it: see KeepFrom
 
 	type position struct{ base, tip, backfilled uint64 }
 	var last position

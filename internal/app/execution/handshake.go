@@ -82,7 +82,7 @@ func (r *Runner) connect(ctx context.Context, state app.State) error {
 		switch isAhead := state.Height > r.cfg.Ledger.Tip().Height; {
 		case isAhead && state.Height == r.cfg.Trust: // a copy, for which the ledger may skip blocks that no neighbour has any more
 			r.retain(state.Height + 1)
-		case isAhead && r.isCaptured():
+		case isAhead && r.hasSnapshots():
 			r.cfg.Ledger.Retain(0) // as in retainFor
 		case isLack, isAhead && state.Block != block.ID{}:
 			r.retain(r.firstNeeded(state))

@@ -83,9 +83,12 @@ func isState(reported app.State, want certificate.State) bool {
 func (r *Runner) restoreBest(ctx context.Context, old app.State) (app.State, error) {
 	r.neededFrom.Store(0)
 	r.health.suspend(Progress("the peer looks for a snapshot"))
-	need := Need{Above: old.Height, Support: r.support(), Report: r.reportProgress}
-	if r.hasMarker() {
+	need := Need{Above: old.Height, Support: r.support(), IsRepeated: r.hasMarker(), Report: r.reportProgress}
+	if need.IsRepeated {
 		need.Above = 0
+	}
+	if r.cfg.Trust > need.Above { // a corrected program has to execute that block, and later snapshots have the fault
+		need.Below = r.cfg.Trust
 	}
 
 	var rejection error

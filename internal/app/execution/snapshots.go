@@ -13,6 +13,8 @@ import (
 
 // Snapshots keeps and finds the snapshots of the state. The runner makes the calls to the application: see capture.go and restore.go.
 type Snapshots interface {
+	// GovernsPruning reports whether snapshots are on, and the application is known to make them. The node then prunes only below them.
+	GovernsPruning() bool
 	// IsDue reports whether a committed state is to be captured.
 	IsDue(state certificate.State) bool
 	// Write stores what write writes. Failed is told why a state that was due is not stored.
@@ -25,10 +27,12 @@ type Snapshots interface {
 
 // Need describes the snapshot that an application needs.
 type Need struct {
-	Above    uint64 // a height that it must exceed
-	Support  transfer.Support
-	Rejected []block.ID // by the application
-	Report   func(Progress)
+	Above      uint64 // a height that it must exceed
+	Below      uint64 // a height that the operator wants replayed; 0: none
+	IsRepeated bool   // the last restore has not ended well
+	Support    transfer.Support
+	Rejected   []block.ID // by the application
+	Report     func(Progress)
 }
 
 // Progress says how far a restore is. It keeps the node from being ready, but is no failure.
@@ -66,6 +70,9 @@ func (r *Runner) support() transfer.Support {
 // isCaptured reports whether the runner captures the state, and can replace it at any time.
 func (r *Runner) isCaptured() bool { return r.snapshots.IsOn && r.support() == transfer.OnRequest }
 
+// hasSnapshots reports whether a snapshot can replace the state, if need be after a reset.
+func (r *Runner) hasSnapshots() bool { return r.snapshots.IsOn && r.snapshots.Keeper.GovernsPruning() }
+
 // NeededFrom returns the height from which on no block may be pruned. Only with snapshots can that be lower than what the ledger retains.
 func (r *Runner) NeededFrom() uint64 { return r.neededFrom.Load() }
 
@@ -87,7 +94,7 @@ func (r *Runner) retain(from uint64) {
 
 // retainFor is retain for a state that follows the ledger. If a snapshot can replace the state, the ledger may skip blocks that no peer has.
 func (r *Runner) retainFor(state app.State) {
-	if !r.isCaptured() {
+	if !r.hasSnapshots() {
 		r.retain(r.firstNeeded(state))
 		return
 	}

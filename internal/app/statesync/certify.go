@@ -97,7 +97,7 @@ func (k *Keeper) collect(ctx context.Context, mayDial bool) (isDone bool) {
 	}
 
 	if ctx.Err() == nil {
-		k.tracker.lacks(open[0].snapshot, missingFrom(open[0], rules, reasons))
+		k.tracker.lacks(open[0].snapshot, missingFrom(open[0], rules, reasons), k.uncertified())
 	}
 	return false
 }
@@ -118,7 +118,6 @@ func (k *Keeper) addSignatures(c collection, offers []exchange.Offer, state *cha
 		k.tracker.failed(fmt.Errorf("storing the certificate of the snapshot at height %d: %w", s.Height(), err))
 		return false
 	}
-	k.tracker.certified(k.periodAt(s.Height()))
 	k.cfg.Logger.Info("snapshot certified", "height", s.Height(), "manifest", s.Hash)
 	return true
 }

@@ -38,8 +38,11 @@ type option struct {
 // choice decides which snapshot to try next, during one search. It does no I/O.
 type choice struct {
 	above    uint64
+	below    uint64 // 0: any height
 	vouched  block.ID
 	rejected []block.ID
+	// doubtsOwn means that a snapshot on this disk may be the cause of a failure, so it gains nothing by being there.
+	doubtsOwn bool
 	// needsWitness means that a certificate does not suffice, and another member must hold the snapshot too. It is for the only
 	// orderer after its replica has diverged, since it has certified its own wrong state.
 	needsWitness bool
@@ -76,17 +79,27 @@ func (c *choice) options(rules *chain.Rules, held map[optionKey]presence, answer
 	}
 
 	all = slices.DeleteFunc(all, func(o *option) bool {
-		return o.height <= c.above || c.tried[o.optionKey] || slices.Contains(c.rejected, o.manifest)
+		isTooHigh := c.below > 0 && o.height >= c.below
+		return isTooHigh || o.height <= c.above || c.tried[o.optionKey] || slices.Contains(c.rejected, o.manifest)
 	})
-	for _, o := range all {
-		if o.presence == detached && len(o.sources) > 0 { // whoever offers it keeps its blocks
-			o.presence = partial
-		}
-	}
 	slices.SortFunc(all, func(a, b *option) int {
-		return cmp.Or(cmp.Compare(b.presence, a.presence), cmp.Compare(b.height, a.height), bytes.Compare(a.manifest[:], b.manifest[:]))
+		return cmp.Or(cmp.Compare(c.rank(b), c.rank(a)), cmp.Compare(b.height, a.height), bytes.Compare(a.manifest[:], b.manifest[:]))
 	})
 	return all
+}
+
+// rank returns the presence by which an option is sorted.
+func (c *choice) rank(o *option) presence {
+	isOffered := len(o.sources) > 0
+	switch {
+	case o.presence == detached && isOffered: // whoever offers it keeps its blocks
+		return absent
+	case c.doubtsOwn && !isOffered:
+		return detached
+	case c.doubtsOwn && o.presence == whole:
+		return absent
+	}
+	return o.presence
 }
 
 func (o *option) addSource(member block.PublicKey, isOrderer bool) {

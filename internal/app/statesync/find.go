@@ -37,10 +37,16 @@ type search struct {
 func (k *Keeper) Find(ctx context.Context, need execution.Need) (*snapshots.Snapshot, error) {
 	rules := k.rules()
 	certifiesAlone := rules.Threshold == 1 && rules.IsOrderer(k.cfg.Key.Public())
+	hasDiverged := k.cfg.Runner.Diverged() != nil
 	s := search{k, need, choice{
-		above: need.Above, vouched: k.cfg.Vouched, rejected: need.Rejected,
-		needsWitness: certifiesAlone && k.cfg.Runner.Diverged() != nil,
-		tried:        map[optionKey]bool{}, failures: map[block.PublicKey]int{},
+		above:        need.Above,
+		below:        need.Below,
+		vouched:      k.cfg.Vouched,
+		rejected:     need.Rejected,
+		doubtsOwn:    hasDiverged || need.IsRepeated,
+		needsWitness: hasDiverged && certifiesAlone,
+		tried:        map[optionKey]bool{},
+		failures:     map[block.PublicKey]int{},
 	}}
 
 	hasVouched := k.cfg.Vouched != block.ID{}
@@ -53,7 +59,8 @@ func (k *Keeper) Find(ctx context.Context, need execution.Need) (*snapshots.Snap
 
 	// An ABCI application takes only one snapshot, so it waits until the ledger is known to reach the network's height from there.
 	isCaughtUp := k.cfg.IsCaughtUp()
-	if !hasVouched && (isCaughtUp || need.Support == transfer.OnRequest) {
+	prefersOwn := !hasVouched && !s.choice.doubtsOwn
+	if prefersOwn && (isCaughtUp || need.Support == transfer.OnRequest) {
 		if found := s.onDisk(ctx); found != nil {
 			return found, nil
 		}
@@ -95,8 +102,9 @@ func (s *search) held() map[optionKey]presence {
 func (s *search) onDisk(ctx context.Context) *snapshots.Snapshot {
 	for ctx.Err() == nil {
 		rules := s.rules()
-		best := s.choice.best(rules, s.choice.options(rules, s.held(), nil))
-		if best == nil || best.presence != whole {
+		options := s.choice.options(rules, s.held(), nil)
+		best := s.choice.best(rules, slices.DeleteFunc(options, func(o *option) bool { return o.presence != whole }))
+		if best == nil {
 			break
 		}
 		if stored := s.cfg.Store.Find(best.manifest); stored != nil && s.verify(ctx, stored) {
@@ -129,7 +137,7 @@ func (s *search) inNetwork(ctx context.Context) (*snapshots.Snapshot, error) {
 			return nil, execution.Progress("the peer connects to the orderers, to ask them for a snapshot")
 		}
 		if best == nil {
-			return nil, cmp.Or(failure, errNoneCertified(options, state.Rules()))
+			return nil, cmp.Or(failure, s.errNone(options, state.Rules()))
 		}
 
 		found, err := s.fetch(ctx, best, state)
@@ -157,9 +165,14 @@ func (s *search) mayHearMore(answers []answer, rules *chain.Rules) bool {
 	return !hasQuorum && time.Since(s.started) < connectTimeout
 }
 
-// errNoneCertified names no manifest, since an operator must not vouch for what some member claims.
-func errNoneCertified(options []*option, rules *chain.Rules) error {
-	if len(options) == 0 {
+// errNone says why no option will do. It names no manifest, since an operator must not vouch for what some member claims.
+func (s *search) errNone(options []*option, rules *chain.Rules) error {
+	switch {
+	case s.need.Below > 0:
+		return fmt.Errorf("--app-trust asks for a replay of block %d, and there is no snapshot below it: omit the flag to use a later one", s.need.Below)
+	case s.choice.needsWitness:
+		return errors.New("no other member holds a snapshot that this orderer has certified")
+	case len(options) == 0:
 		return errors.New("no member offers a snapshot: check snapshot_interval and the status of the other peers")
 	}
 	return fmt.Errorf("no offered snapshot is certified by %d of the current orderers: wait for the next one, "+
@@ -244,7 +257,8 @@ func (s *search) awaitBlocks(ctx context.Context, m *certificate.Manifest) error
 			last, movedAt = now, time.Now()
 		}
 		if time.Since(movedAt) > blockTimeout {
-			return fmt.Errorf("the ledger has the blocks %d to %d, and does not get those between it and the snapshot", l.Base(), l.Tip().Height)
+			return fmt.Errorf("the ledger has the blocks %d to %d, and does not get those between it and the snapshot: wait for the next snapshot, "+
+				"or if this peer has pruned them, stop it and move its ledger away (peer ledger reset)", l.Base(), l.Tip().Height)
 		}
 
 		s.report("the peer fetches the blocks above the snapshot at height %d, and has those from %d on", height, l.Base())

@@ -24,12 +24,6 @@ func (k *Keeper) blockAt(height uint64) (id block.ID, isKnown bool) {
 	return next.Parent, err == nil
 }
 
-// isOnChain reports whether a state's block is known to be the ledger's.
-func (k *Keeper) isOnChain(state certificate.State) bool {
-	id, isKnown := k.blockAt(state.Height)
-	return isKnown && id == state.Block
-}
-
 // isAbandoned reports whether the ledger has another block in place of a state's.
 func (k *Keeper) isAbandoned(state certificate.State) bool {
 	id, isKnown := k.blockAt(state.Height)
@@ -38,7 +32,8 @@ func (k *Keeper) isAbandoned(state certificate.State) bool {
 
 // continuesFrom reports whether the ledger has all blocks after a state.
 func (k *Keeper) continuesFrom(state certificate.State) bool {
-	return k.cfg.Ledger.Base() <= state.Height+1 && k.isOnChain(state)
+	id, isKnown := k.blockAt(state.Height)
+	return isKnown && id == state.Block && k.cfg.Ledger.Base() <= state.Height+1
 }
 
 // isContradicted reports whether this peer has another hash for a state's block, as after the repair of the replica that had that state.
@@ -55,10 +50,10 @@ func (k *Keeper) wasCertified(s *snapshots.Snapshot) bool {
 	return s.WasCertified(k.cfg.Ledger.State())
 }
 
-// usable returns the complete snapshots of this chain that agree with this peer's results, the newest first.
+// usable returns the complete snapshots from which the ledger continues, and that agree with this peer's results, the newest first.
 func (k *Keeper) usable() []*snapshots.Snapshot {
 	return slices.DeleteFunc(k.cfg.Store.All(), func(s *snapshots.Snapshot) bool {
-		return !s.IsComplete() || !k.isOnChain(s.Manifest.State) || k.isContradicted(s.Manifest.State)
+		return !s.IsComplete() || !k.continuesFrom(s.Manifest.State) || k.isContradicted(s.Manifest.State)
 	})
 }
 
@@ -97,8 +92,8 @@ func (h holder) Offers() (offers []exchange.Offer, _ error) {
 	return offers, nil
 }
 
-// governsPruning reports whether the peer prunes only below its snapshots.
-func (k *Keeper) governsPruning() bool {
+// GovernsPruning implements execution.Snapshots.
+func (k *Keeper) GovernsPruning() bool {
 	support := transfer.SupportOf(k.cfg.App)
 	if support == transfer.OnRequest || support == transfer.OwnHeights && len(k.cfg.Store.All()) > 0 {
 		k.hasSnapshots.Store(true)
@@ -110,12 +105,12 @@ func (k *Keeper) governsPruning() bool {
 // newcomer's ledger begins one block after its neighbours'.
 func (k *Keeper) KeepFrom() uint64 {
 	needed := k.cfg.Runner.NeededFrom()
-	if !k.governsPruning() {
+	if !k.GovernsPruning() {
 		return needed
 	}
 
 	for _, s := range slices.Backward(k.usable()) {
-		if k.wasCertified(s) && k.continuesFrom(s.Manifest.State) {
+		if k.wasCertified(s) {
 			return min(needed, s.Height())
 		}
 	}

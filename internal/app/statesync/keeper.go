@@ -47,7 +47,11 @@ type Config struct {
 type Keeper struct {
 	cfg     Config
 	tracker tracker
-	started time.Time
+	counted periodCount
+
+	started     time.Time
+	startHeight uint64 // of the ledger at that time
+
 	// hasSnapshots is set once the application is known to make snapshots.
 	hasSnapshots atomic.Bool
 	taken        chan struct{} // has an element after a candidate was stored
@@ -58,7 +62,13 @@ const pollInterval = time.Second
 
 // New returns a keeper.
 func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, started: time.Now(), tracker: tracker{log: cfg.Logger}, taken: make(chan struct{}, 1)}
+	return &Keeper{
+		cfg:         cfg,
+		tracker:     tracker{log: cfg.Logger},
+		started:     time.Now(),
+		startHeight: cfg.Ledger.Tip().Height,
+		taken:       make(chan struct{}, 1),
+	}
 }
 
 // Run copies and certifies snapshots until ctx is done. No failure ends it.

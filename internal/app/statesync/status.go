@@ -1,9 +1,11 @@
 package statesync
 
 import (
+	"errors"
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/app/transfer"
 )
 
 // Status describes a peer's snapshots.
@@ -21,7 +23,7 @@ type Status struct {
 	// Missing has the orderers that have not signed the candidate.
 	Missing []Missing
 
-	// Uncertified counts the periods whose snapshots were due, and are not certified, since the last one that is.
+	// Uncertified counts the periods with blocks since that of the last certified snapshot.
 	Uncertified int
 	// Problem says why there is no newer snapshot, or is nil. It does not affect readiness.
 	Problem error
@@ -31,4 +33,32 @@ type Status struct {
 type Missing struct {
 	Orderer block.PublicKey
 	Reason  string
+}
+
+// Status returns the status of the snapshots.
+func (k *Keeper) Status() Status {
+	status := Status{Interval: k.cfg.Interval}
+	usable := k.usable()
+	if len(usable) > 0 && !k.hasCurrentCertificate(usable[0], k.rules()) {
+		status.CandidateHeight, status.Candidate = usable[0].Height(), usable[0].Hash
+	}
+	for _, s := range usable {
+		if k.wasCertified(s) {
+			status.Height, status.Manifest, status.Bytes = s.Height(), s.Hash, s.Manifest.Size()
+			break
+		}
+	}
+
+	status.Uncertified = k.uncertified()
+	k.tracker.fill(&status)
+
+	isWorking := k.isOn() && status.Problem == nil && k.cfg.Runner.Unavailable() == nil
+	isOverdue := status.Uncertified > 1 && status.CandidateHeight == 0
+	switch {
+	case isWorking && !k.GovernsPruning():
+		status.Problem = errors.New("the application provides no snapshots so far")
+	case isWorking && isOverdue && transfer.SupportOf(k.cfg.App) == transfer.OwnHeights:
+		status.Problem = errors.New("the application has provided no new snapshot: let it make one in each period")
+	}
+	return status
 }

@@ -15,22 +15,6 @@ import (
 	"grapevine/internal/app/transfer"
 )
 
-// period is the number of an interval of block time, counted from 1970. Heights would be a poor clock, since an idle chain has no blocks.
-type period int64
-
-func (k *Keeper) tipPeriod() period {
-	return period(k.cfg.Ledger.Tip().TimeNano / int64(k.cfg.Interval))
-}
-
-// periodAt returns the period of a block, or 0 if the ledger does not have its header.
-func (k *Keeper) periodAt(height uint64) period {
-	header, err := k.cfg.Ledger.Header(height)
-	if err != nil {
-		return 0
-	}
-	return period(header.TimeNano / int64(k.cfg.Interval))
-}
-
 // firstHeight is the least height of a snapshot. One of block 1 would save nothing.
 const firstHeight = 2
 
@@ -48,11 +32,7 @@ func (k *Keeper) IsDue(state certificate.State) bool {
 	}
 
 	isOfState := func(s *snapshots.Snapshot) bool { return s.Manifest.State.Equal(state) }
-	if slices.ContainsFunc(k.usable(), isOfState) {
-		return false
-	}
-	k.tracker.due(own)
-	return true
+	return !slices.ContainsFunc(k.usable(), isOfState)
 }
 
 // Write implements execution.Snapshots.
@@ -153,9 +133,6 @@ func (k *Keeper) copyNewest(ctx context.Context, remote transfer.Remote) error {
 		return err
 	})
 	if err != nil {
-		if k.governsPruning() {
-			k.tracker.due(k.tipPeriod())
-		}
 		return fmt.Errorf("the application does not list its snapshots: %w", err)
 	}
 
@@ -188,7 +165,6 @@ func (k *Keeper) copyOne(ctx context.Context, remote transfer.Remote, listed tra
 		return err
 	}
 	state := certificate.State{Height: record.Height, Block: record.Block, Hash: bytes.Clone(record.Hash)}
-	k.tracker.due(k.periodAt(state.Height))
 
 	return k.take(ctx, state, listed.Descriptor, func(emit func([]byte) error) error {
 		for index := range listed.Chunks {

@@ -1,7 +1,6 @@
 package statesync
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -20,31 +19,11 @@ const warningInterval = time.Minute
 type tracker struct {
 	log *slog.Logger
 
-	mu          sync.Mutex
-	lastDue     period
-	uncertified int   // see Status
-	failure     error // since the last snapshot was taken
-	lacking     block.ID
-	missing     []Missing // from lacking
-	warnedAt    time.Time
-}
-
-// due records that a period's snapshot is due. By then the one before should have its certificate.
-func (t *tracker) due(p period) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if p > t.lastDue {
-		t.lastDue = p
-		t.uncertified++
-	}
-}
-
-// certified records that a period's snapshot is certified.
-func (t *tracker) certified(p period) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	laterPeriods := max(t.lastDue-p, 0)
-	t.uncertified = min(t.uncertified, int(laterPeriods))
+	mu       sync.Mutex
+	failure  error // since the last snapshot was taken
+	lacking  block.ID
+	missing  []Missing // from lacking
+	warnedAt time.Time
 }
 
 // failed records why a snapshot was not stored, or with nil, that one was.
@@ -60,11 +39,11 @@ func (t *tracker) failed(err error) {
 }
 
 // lacks records who has not signed a snapshot. That is normal while the orderers write theirs, so only a second period causes a warning.
-func (t *tracker) lacks(s *snapshots.Snapshot, missing []Missing) {
+func (t *tracker) lacks(s *snapshots.Snapshot, missing []Missing, uncertified int) {
 	t.mu.Lock()
 	isRepeated := t.lacking == s.Hash
 	t.lacking, t.missing = s.Hash, missing
-	warns := isRepeated && t.uncertified > 1 && t.mayWarn()
+	warns := isRepeated && uncertified > 1 && t.mayWarn()
 	t.mu.Unlock()
 
 	if warns {
@@ -88,37 +67,10 @@ func describe(missing []Missing) string {
 	return strings.Join(parts, ", ")
 }
 
-// Status returns the status of the snapshots.
-func (k *Keeper) Status() Status {
-	status := Status{Interval: k.cfg.Interval}
-	usable := k.usable()
-	if len(usable) > 0 && !k.hasCurrentCertificate(usable[0], k.rules()) {
-		status.CandidateHeight, status.Candidate = usable[0].Height(), usable[0].Hash
-	}
-	for _, s := range usable {
-		if k.wasCertified(s) {
-			status.Height, status.Manifest, status.Bytes = s.Height(), s.Hash, s.Manifest.Size()
-			break
-		}
-	}
-
-	var newest period
-	if k.isOn() && status.Height > 0 {
-		newest = k.periodAt(status.Height)
-	}
-	k.tracker.certified(newest) // a restore brings a certificate too
-	k.tracker.fill(&status)
-
-	if k.isOn() && status.Problem == nil && !k.governsPruning() && k.cfg.Runner.Unavailable() == nil {
-		status.Problem = errors.New("the application provides no snapshots so far")
-	}
-	return status
-}
-
 func (t *tracker) fill(status *Status) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	status.Uncertified, status.Problem = t.uncertified, t.failure
+	status.Problem = t.failure
 	if t.lacking == status.Candidate {
 		status.Missing = t.missing
 	}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/app/statesync"
+	"grapevine/internal/files/dirglob"
 	"grapevine/internal/hooks/ledgerhook"
 	"grapevine/internal/test/testapp"
 	"grapevine/internal/test/testkit"
@@ -217,12 +217,8 @@ func (w *stateNetwork) awaitSnapshotProblem(i int, text string) {
 }
 
 // files returns the paths below a node's snapshots that match a pattern.
-func (w *stateNetwork) files(i int, pattern string) (paths []string) {
-	dir := filepath.Join(w.configs[i].Dir, "snapshots")
-	for _, name := range testkit.Must(fs.Glob(os.DirFS(dir), pattern)) {
-		paths = append(paths, filepath.Join(dir, name))
-	}
-	return paths
+func (w *stateNetwork) files(i int, pattern string) []string {
+	return testkit.Must(dirglob.Match(filepath.Join(w.configs[i].Dir, "snapshots"), pattern))
 }
 
 // damage flips the last bit of each matching file.

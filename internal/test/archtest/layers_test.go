@@ -51,6 +51,7 @@ var testsMayImport = map[string]string{
 	"":                "block block/sig chain genesis internal/files",
 	"client":          "api internal/api",
 	"internal/api":    "api node",
+	"internal/app":    "node ordering",
 	"internal/client": "api",
 	"node":            "internal/admin",
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/app/snapshots"
+	"grapevine/internal/files/dirglob"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/generators/explore"
 	"grapevine/internal/test/testapp"
@@ -120,13 +120,13 @@ func (w *network) killAt(s step, point string, cause func(*peer, step)) bool {
 func (w *network) damageChunk(s step) bool {
 	synctest.Wait()
 	home := w.selected(s).home.dir
-	paths, err := fs.Glob(os.DirFS(home), homefile.Snapshots+"/[0-9]*/*.chunk")
+	paths, err := dirglob.Match(home, homefile.Snapshots+"/[0-9]*/*.chunk")
 	w.must(err)
 	if len(paths) == 0 {
 		return false
 	}
 
-	path := filepath.Join(home, variant(s.Arg, paths...))
+	path := variant(s.Arg, paths...)
 	content, err := os.ReadFile(path)
 	w.must(err)
 	switch variant(s.Arg/6, "alter", "alter", "shorten", "delete") {

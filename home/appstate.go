@@ -86,16 +86,10 @@ func (b *backup) saveSnapshot(ctx context.Context, s *snapshots.Snapshot, blocks
 	return nil
 }
 
-// keepLastSnapshot keeps the snapshot of the last backup if the peer's own are lost or unreadable, since it may be the only copy of
-// the state. Otherwise the peer has withdrawn it, and a restore must not bring it back.
+// keepLastSnapshot keeps the snapshot of the last backup while the peer has none, since it may be the only copy of the state.
 func (b *backup) keepLastSnapshot(ctx context.Context, m *manifest, blocks archivedChain) error {
 	last := b.last
 	if last == nil || last.Snapshot == "" {
-		return nil
-	}
-	if homefile.Exists(b.peer.Dir, homefile.Snapshots) && !b.search.isInconclusive() {
-		b.warnings = append(b.warnings,
-			fmt.Sprintf("the peer has withdrawn its snapshot of height %d, so the backup no longer has it", last.SnapshotHeight))
 		return nil
 	}
 

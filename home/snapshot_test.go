@@ -154,7 +154,7 @@ func TestBackupFollowsAPeerThatRotatesAndPrunes(t *testing.T) {
 	}
 }
 
-func TestBackupKeepsALostSnapshotButNoWithdrawnOne(t *testing.T) {
+func TestBackupKeepsALostSnapshot(t *testing.T) {
 	p := newSnapshotPeer(t)
 	dir := filepath.Dir(p.take(10))
 	testkit.Must(p.backUp())
@@ -163,12 +163,6 @@ func TestBackupKeepsALostSnapshotButNoWithdrawnOne(t *testing.T) {
 	testkit.Must(p.backUp())
 	p.wantSaved(10)
 
-	must(t, os.Mkdir(dir, 0o755))
-	_, err := p.backUp()
-	wantError(t, err, ErrRefused, "cannot rebuild")
-	if saved := snapshotNames(p.backup); len(saved) > 0 {
-		t.Errorf("the backup still has %v", saved)
-	}
 }
 
 func flipLastByte(t *testing.T, path string) {

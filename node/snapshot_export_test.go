@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"grapevine/block"
+	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/statesync"
 	"grapevine/ledger"
 )
@@ -27,3 +28,6 @@ func FillSnapshotDisk(t *testing.T, isFull func() bool) {
 		return free, needed, err
 	}
 }
+
+// ExchangeOf returns the means by which a node asks other members for outcomes and snapshots.
+func ExchangeOf(n *Node) exchange.Peers { return n.exchange }

@@ -13,8 +13,8 @@ import (
 
 // Snapshots keeps and finds the snapshots of the state. The runner makes the calls to the application: see capture.go and restore.go.
 type Snapshots interface {
-	// GovernsPruning reports whether snapshots are on, and the application is known to make them. The node then prunes only below them.
-	GovernsPruning() bool
+	// HoldsCertified reports whether the node has a certified snapshot, which shows that the network makes them.
+	HoldsCertified() bool
 	// IsDue reports whether a committed state is to be captured.
 	IsDue(state certificate.State) bool
 	// Write stores what write writes. Failed is told why a state that was due is not stored.
@@ -71,7 +71,7 @@ func (r *Runner) support() transfer.Support {
 func (r *Runner) isCaptured() bool { return r.snapshots.IsOn && r.support() == transfer.OnRequest }
 
 // hasSnapshots reports whether a snapshot can replace the state, if need be after a reset.
-func (r *Runner) hasSnapshots() bool { return r.snapshots.IsOn && r.snapshots.Keeper.GovernsPruning() }
+func (r *Runner) hasSnapshots() bool { return r.snapshots.IsOn && r.snapshots.Keeper.HoldsCertified() }
 
 // NeededFrom returns the height from which on no block may be pruned. Only with snapshots can that be lower than what the ledger retains.
 func (r *Runner) NeededFrom() uint64 { return r.neededFrom.Load() }

@@ -73,6 +73,11 @@ func (k *Keeper) Find(ctx context.Context, need execution.Need) (*snapshots.Snap
 	if k.cfg.Ledger.Tip().Height < firstHeight {
 		return nil, errors.New("the chain is too short for a snapshot")
 	}
+
+	// A state that blocks can advance is not replaced, since the results of these blocks would be missing.
+	if need.Above > 0 && s.awaitBlocks(ctx, need.Above) == nil {
+		return nil, execution.Progress("the ledger has fetched its next blocks")
+	}
 	return s.inNetwork(ctx)
 }
 
@@ -175,8 +180,8 @@ func (s *search) errNone(options []*option, rules *chain.Rules) error {
 	case len(options) == 0:
 		return errors.New("no member offers a snapshot: check snapshot_interval and the status of the other peers")
 	}
-	return fmt.Errorf("no offered snapshot is certified by %d of the current orderers: wait for the next one, "+
-		"or start once with --app-snapshot and the hash in the status of a peer that you trust", rules.Threshold)
+	return fmt.Errorf("no offered snapshot is certified by %d of the current orderers: unless as many have a state already, "+
+		"start once with --app-snapshot and the hash in the status of a peer that you trust", rules.Threshold)
 }
 
 // fetch gets what this peer lacks of an option. The blocks come before the chunks, since the others may prune them during a long download.
@@ -188,7 +193,10 @@ func (s *search) fetch(ctx context.Context, o *option, state *chain.State) (*sna
 	if m.State.Height != o.height {
 		return nil, fmt.Errorf("its manifest has the height %d", m.State.Height)
 	}
-	if err := s.awaitBlocks(ctx, m); err != nil {
+	if err := s.awaitBlocks(ctx, o.height); err != nil {
+		return nil, err
+	}
+	if err := s.check(m); err != nil {
 		return nil, err
 	}
 
@@ -240,17 +248,17 @@ func (s *search) check(m *certificate.Manifest) error {
 	return nil
 }
 
-// awaitBlocks has the ledger fetch the blocks above a snapshot, and waits for them.
-func (s *search) awaitBlocks(ctx context.Context, m *certificate.Manifest) error {
-	l, height := s.cfg.Ledger, m.State.Height
-	l.Retain(height) // its own block too if a neighbour has it: see KeepFrom
+// awaitBlocks has the ledger fetch the blocks above a height, and waits for them.
+func (s *search) awaitBlocks(ctx context.Context, height uint64) error {
+	l := s.cfg.Ledger
+	l.Retain(height) // that block too, if a neighbour has it: see KeepFrom
 
 	type position struct{ base, tip, backfilled uint64 }
 	var last position
 	var movedAt time.Time
 	for {
-		if err := s.check(m); err != nil || s.continuesFrom(m.State) {
-			return err
+		if _, isKnown := s.blockAt(height); isKnown && l.Base() <= height+1 {
+			return nil
 		}
 
 		if now := (position{l.Base(), min(l.Tip().Height, height), s.cfg.Backfilled()}); now != last {
@@ -261,7 +269,7 @@ func (s *search) awaitBlocks(ctx context.Context, m *certificate.Manifest) error
 				"or if this peer has pruned them, stop it and move its ledger away (peer ledger reset)", l.Base(), l.Tip().Height)
 		}
 
-		s.report("the peer fetches the blocks above the snapshot at height %d, and has those from %d on", height, l.Base())
+		s.report("the peer fetches the blocks above height %d, and has those from %d on", height, l.Base())
 		if !sleep(ctx, firstPause) {
 			return ctx.Err()
 		}

@@ -92,8 +92,13 @@ func (h holder) Offers() (offers []exchange.Offer, _ error) {
 	return offers, nil
 }
 
-// GovernsPruning implements execution.Snapshots.
-func (k *Keeper) GovernsPruning() bool {
+// HoldsCertified implements execution.Snapshots.
+func (k *Keeper) HoldsCertified() bool {
+	return k.governsPruning() && slices.ContainsFunc(k.cfg.Store.All(), k.wasCertified)
+}
+
+// governsPruning reports whether the peer prunes only below its snapshots.
+func (k *Keeper) governsPruning() bool {
 	support := transfer.SupportOf(k.cfg.App)
 	if support == transfer.OnRequest || support == transfer.OwnHeights && len(k.cfg.Store.All()) > 0 {
 		k.hasSnapshots.Store(true)
@@ -105,7 +110,7 @@ func (k *Keeper) GovernsPruning() bool {
 // newcomer's ledger begins one block after its neighbours'.
 func (k *Keeper) KeepFrom() uint64 {
 	needed := k.cfg.Runner.NeededFrom()
-	if !k.GovernsPruning() {
+	if !k.governsPruning() {
 		return needed
 	}
 

@@ -26,7 +26,7 @@ const maxUncertified = 100
 
 // uncertified returns Status.Uncertified. It follows from the ledger, so it survives a restart, and needs no help from the application.
 func (k *Keeper) uncertified() int {
-	if !k.GovernsPruning() {
+	if !k.governsPruning() {
 		return 0
 	}
 

@@ -55,7 +55,7 @@ func (k *Keeper) Status() Status {
 	isWorking := k.isOn() && status.Problem == nil && k.cfg.Runner.Unavailable() == nil
 	isOverdue := status.Uncertified > 1 && status.CandidateHeight == 0
 	switch {
-	case isWorking && !k.GovernsPruning():
+	case isWorking && !k.governsPruning():
 		status.Problem = errors.New("the application provides no snapshots so far")
 	case isWorking && isOverdue && transfer.SupportOf(k.cfg.App) == transfer.OwnHeights:
 		status.Problem = errors.New("the application has provided no new snapshot: let it make one in each period")

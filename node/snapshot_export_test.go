@@ -31,3 +31,6 @@ func FillSnapshotDisk(t *testing.T, isFull func() bool) {
 
 // ExchangeOf returns the means by which a node asks other members for outcomes and snapshots.
 func ExchangeOf(n *Node) exchange.Peers { return n.exchange }
+
+// AppProblem returns why the application keeps a node from being ready.
+func AppProblem(n *Node) error { return n.app.Status().Problem }

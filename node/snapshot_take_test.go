@@ -3,12 +3,14 @@ package node_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"grapevine/internal/test/testapp"
+	"grapevine/ledger"
 	"grapevine/node"
 )
 
@@ -178,6 +180,23 @@ func TestLargeSnapshotOfFormerOrderersNeedsTheOperator(t *testing.T) {
 		w.down(late)
 		w.up(late, func(c *node.Config) { c.AppSnapshot = w.snapshots(1).Candidate })
 		w.wantRestores(late, 1)
+	})
+}
+
+// The peer's own snapshots are far below its ledger. Their failure must not hide the remedy.
+func TestLargeSnapshotsThatAreOutdatedHideNoRemedy(t *testing.T) {
+	withSnapshots(t, oneOfThree, func(_ *testing.T, w *stateNetwork) {
+		w.prunedPeriods()
+		w.down(2)
+		w.grow(30)
+		w.prunedPeriods()
+		w.commitAt(1, w.change(0, addOrdererStep(2), removeOrdererStep(0)))
+
+		w.apps[2].Restart(0)
+		w.up(2, func(c *node.Config) { c.Memory = ledger.NewMemory() })
+		w.waitFor(2*time.Minute, "the status names the flag", func() bool {
+			return strings.Contains(fmt.Sprint(node.AppProblem(w.nodes[2])), "--app-snapshot")
+		})
 	})
 }
 

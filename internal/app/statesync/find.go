@@ -150,7 +150,9 @@ func (s *search) inNetwork(ctx context.Context) (*snapshots.Snapshot, error) {
 			return found, nil
 		}
 		s.choice.failed(best)
-		failure = cmp.Or(failure, fmt.Errorf("the snapshot at height %d cannot be used: %w", best.height, err))
+		if isOutdated := best.presence == detached && len(best.sources) == 0; !isOutdated { // that failure would hide the remedy
+			failure = cmp.Or(failure, fmt.Errorf("the snapshot at height %d cannot be used: %w", best.height, err))
+		}
 	}
 	return nil, ctx.Err()
 }

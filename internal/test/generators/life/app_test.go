@@ -112,7 +112,10 @@ func (w *network) startApps() {
 
 // applyAppRemedy does what the manual advises if a restored peer does not know its application's state.
 func (p *peer) applyAppRemedy() {
-	if p.app == nil || p.applySnapshotRemedy() || !strings.Contains(fmt.Sprint(p.node().Ready()), "this peer has not executed that block") {
+	if p.app == nil || p.vouchIfAsked() || p.applySnapshotRemedy() {
+		return
+	}
+	if !strings.Contains(fmt.Sprint(p.node().Ready()), "this peer has not executed that block") {
 		return
 	}
 	if !p.hasForgot.Load() {

@@ -40,8 +40,9 @@ type peer struct {
 
 	oldCopyUntil uint64 // it counts as a faulty orderer until the chain has this height
 
-	resetLock bool   // the next start has --reset-lock
-	appTrust  uint64 // --app-trust of the next start
+	resetLock bool     // the next start has --reset-lock
+	appTrust  uint64   // --app-trust of the next start
+	vouched   block.ID // --app-snapshot of the next start
 
 	process     atomic.Pointer[process] // the last one; nil: the peer has never started
 	connectedAt atomic.Int64            // in nanoseconds since 1970; packets are lost before this time
@@ -111,6 +112,7 @@ func (p *peer) config(proc *process) node.Config {
 	}
 	if w.setup.SnapshotSeconds > 0 {
 		cfg.App, cfg.SnapshotInterval = p.app, w.setup.snapshotInterval()
+		cfg.AppSnapshot = p.vouched
 	}
 	if timeouts := w.setup.TimeoutMillis; len(timeouts) > 0 {
 		cfg.Cutter.Timeout = time.Duration(variant(p.number, timeouts...)) * time.Millisecond
@@ -149,6 +151,7 @@ func (p *peer) start() {
 		w.fail("a peer does not start: "+withoutDetails(err.Error()), "%v: %v", p, err)
 	}
 	p.starts, p.resetLock, p.appTrust = p.starts+1, false, 0
+	p.vouched = block.ID{}
 	p.process.Store(proc)
 	hooks := intercept.Hooks{
 		Prover: func(prove intercept.Prove) { proc.prove = prove },

@@ -191,13 +191,47 @@ func (w *network) checkCertificates() {
 }
 
 func (p *peer) certifiedHeight() uint64 {
+	if s := p.newestCertified(); s != nil {
+		return s.Height()
+	}
+	return 0
+}
+
+func (p *peer) newestCertified() *snapshots.Snapshot {
 	store, _ := snapshots.Open(filepath.Join(p.home.dir, homefile.Snapshots), nil) // the node may be deleting one
 	for _, s := range store.All() {
 		if s.WasCertified(p.ledger().State()) {
-			return s.Height()
+			return s
 		}
 	}
-	return 0
+	return nil
+}
+
+// vouchIfAsked starts an orderer with the anchor's snapshot, if its status asks for that, and no quorum has a state to certify.
+func (p *peer) vouchIfAsked() bool {
+	rules := p.rules()
+	if !rules.IsOrderer(p.key.Public()) || !strings.Contains(fmt.Sprint(p.node().Ready()), "--app-snapshot") {
+		return false
+	}
+
+	withState := 0
+	for _, other := range p.w.peers() {
+		followsChain := !other.runs() || other.app.State().Height+1 >= other.ledger().Base()
+		if rules.IsOrderer(other.key.Public()) && followsChain {
+			withState++
+		}
+	}
+	trusted := p.w.anchor().newestCertified()
+	if withState >= rules.Threshold || trusted == nil {
+		return false
+	}
+
+	p.w.logf("remedy: %v starts with --app-snapshot", p)
+	explore.Count("vouched snapshots", 1)
+	p.stop()
+	p.vouched = trusted.Hash
+	p.start()
+	return true
 }
 
 // applySnapshotRemedy resets an application whose peer has lost its home and asks for that. It reports whether it has.

@@ -188,6 +188,7 @@ type call struct {
 	buffer []byte                              // optional memory for the response
 	ctx    context.Context                     // of the caller; once it is done, the call is not written
 	decode func(i int, response message) error // called by the reader, also after the caller has given up
+	sent   chan struct{}                       // closed when the writer no longer uses frames
 	done   chan struct{}                       // closed when all responses are decoded
 	number atomic.Uint64                       // among the connection's calls, from 1 on; 0: it is not written yet
 }
@@ -215,7 +216,8 @@ func (c *connection) call(ctx context.Context, m method, decode func(i int, resp
 
 // send is like call for requests that are framed already.
 func (c *connection) send(ctx context.Context, next *call) error {
-	next.ctx, next.done = ctx, make(chan struct{})
+	next.ctx = ctx
+	next.sent, next.done = make(chan struct{}), make(chan struct{})
 	next.frames = appendFrame(next.frames, flush.request, nil)
 	failed := func(err error) error { return callError{err, next.number.Load() == c.answered.Load()+1} }
 	for send := c.calls; ; {
@@ -250,7 +252,9 @@ func (c *connection) write() error {
 		}
 		next.number.Store(c.written.Add(1))
 		c.pending <- next // the reader has taken the last one
-		if _, err := c.socket.Write(next.frames); err != nil {
+		_, err := c.socket.Write(next.frames)
+		close(next.sent)
+		if err != nil {
 			return fmt.Errorf("sending %s: %w", next.method.name, explained(err))
 		}
 		select {

@@ -48,10 +48,18 @@ func (c *connection) apply(ctx context.Context, request *abcipb.ApplySnapshotChu
 
 	frames := appendChunkHeader(buffer[:0], applyChunk.request, request, appliedChunkField, chunk)
 	frames = append(frames, chunk...)
-	if err := c.send(ctx, &call{method: applyChunk, frames: frames, count: 1, decode: receive}); err != nil {
+	next := &call{method: applyChunk, frames: frames, count: 1, decode: receive}
+	if err := c.send(ctx, next); err != nil {
 		return nil, err
 	}
-	return &response, nil
+
+	// The answer can arrive before the write has returned, and the caller reuses the buffer.
+	select {
+	case <-next.sent:
+		return &response, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 }
 
 func errChunkRefused(index int, result abcipb.ApplySnapshotChunkResponse_Result) error {

@@ -20,7 +20,7 @@ func (n Network) othersNeeded() int {
 	return n.Quorum
 }
 
-// confirmedByQuorum returns Verdict.Confirmed.
+// confirmedByQuorum returns the height at or above which a quorum of the orderers claims this replica's state, or 0.
 func (c *Core) confirmedByQuorum(n Network) uint64 {
 	if !CanConvict(n.Quorum) {
 		return 0

@@ -21,7 +21,7 @@ type Snapshots interface {
 	Write(ctx context.Context, state certificate.State, write func(io.Writer) error) error
 	Failed(height uint64, err error)
 	// Find returns a complete and verified snapshot from which the ledger continues. It may change what the ledger retains. The error
-	// is a Progress if it is too early to tell, and otherwise says why there is none.
+	// has the type Progress if the caller should ask again, as while the ledger catches up. Any other says why there is no snapshot.
 	Find(ctx context.Context, need Need) (*snapshots.Snapshot, error)
 }
 

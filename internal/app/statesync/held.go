@@ -71,7 +71,7 @@ func (k *Keeper) signatures(s *snapshots.Snapshot) certificate.Signatures {
 	return signatures
 }
 
-// Holder returns what answers other peers.
+// Holder returns the handler of other peers' requests for snapshots.
 func (k *Keeper) Holder() exchange.Holder { return holder{k.cfg.Store, k} }
 
 type holder struct {

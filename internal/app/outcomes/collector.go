@@ -2,13 +2,11 @@ package outcomes
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
 	"grapevine/block"
 	"grapevine/internal/app/certificate"
-	"grapevine/internal/app/exchange"
 )
 
 const (
@@ -17,7 +15,7 @@ const (
 
 	// pollTimeout is how long the orderers have to answer, which includes connecting and executing the block.
 	pollTimeout = 5 * time.Second
-	// firstRetry is the first pause before an orderer that is behind is asked again. The pause doubles.
+	// firstRetry is the first pause before an orderer that is behind or unreachable is asked again. The pause doubles.
 	firstRetry = 25 * time.Millisecond
 	// certificateLifetime limits the reuse of a certificate, since corrected orderers sign another outcome.
 	certificateLifetime = 10 * time.Second
@@ -135,7 +133,7 @@ func (c *Collector) poll(ctx context.Context, q question) *tally {
 	return t
 }
 
-// await asks an orderer until it has caught up with the block, and with the rules that make it an orderer.
+// await asks an orderer until it is reachable, and has caught up with the block and with the rules that make it an orderer.
 func (c *Collector) await(ctx context.Context, orderer block.PublicKey, height uint64) answer {
 	last := answer{orderer: orderer, err: errSilent}
 	for pause := firstRetry; ; pause *= 2 {
@@ -145,8 +143,7 @@ func (c *Collector) await(ctx context.Context, orderer block.PublicKey, height u
 		}
 
 		last = answer{signedOutcome{outcome, signature}, orderer, err}
-		isBehind := errors.Is(err, exchange.NotYet) || errors.Is(err, exchange.NotOrderer)
-		if !isBehind || !sleep(ctx, pause) {
+		if err == nil || isLasting(err) || !sleep(ctx, pause) {
 			return last
 		}
 	}

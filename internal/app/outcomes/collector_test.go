@@ -24,15 +24,21 @@ var fourOrderers = &chain.Rules{Orderers: []block.PublicKey{{0}, {1}, {2}, {3}},
 func about(height uint64) question { return question{rules: fourOrderers, height: height} }
 
 // scripted returns a collector and the number of its requests. The orderers answer by letters: h is honest, l lies,
-// s is silent, b stays behind, p has pruned, and o is old.
+// s is silent, b stays behind, p has pruned, o is old, and u is unreachable for a second.
 func scripted(letters string) (*Collector, *atomic.Int64) {
-	requests := new(atomic.Int64)
+	requests, begun := new(atomic.Int64), time.Now()
 	return NewCollector(func(ctx context.Context, orderer block.PublicKey, height uint64) (certificate.Outcome, block.Signature, error) {
 		requests.Add(1)
 		letter := letters[orderer[0]]
-		if letter == 's' {
+		switch {
+		case letter == 's':
 			<-ctx.Done()
+		case letter == 'u' && time.Since(begun) < time.Second:
+			return certificate.Outcome{}, block.Signature{}, errors.New("it is not a live member")
+		case letter == 'u':
+			letter = 'h'
 		}
+
 		err := map[byte]error{'b': exchange.NotYet, 'p': exchange.NotHeld, 'o': exchange.ErrOldPeer}[letter]
 		if !sleep(ctx, roundTrip) {
 			err = ctx.Err()
@@ -60,6 +66,25 @@ func TestCollectorExplainsAMissingQuorum(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A peer that has just started does not know all orderers yet.
+func TestCollectorWaitsForAnUnreachableOrderer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := scripted("hhul")
+		if _, err := c.certify(t.Context(), about(1)); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestCollectorAsksOnceAfterALastingRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, requests := scripted("hlpo")
+		if _, err := c.certify(t.Context(), about(1)); err == nil || requests.Load() != 4 {
+			t.Errorf("%d requests: %v", requests.Load(), err)
+		}
+	})
 }
 
 func TestClientsShareOneCollection(t *testing.T) {

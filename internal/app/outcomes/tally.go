@@ -138,18 +138,19 @@ func (e *NoQuorumError) Error() string {
 func (e *NoQuorumError) IsTemporary() bool {
 	possible := e.signed
 	for _, m := range e.missing {
-		if !m.isLasting() {
+		if !isLasting(m.why) {
 			possible++
 		}
 	}
 	return possible >= e.quorum
 }
 
-func (m missing) isLasting() bool {
+// isLasting reports whether an orderer would fail for the same reason if it were asked again.
+func isLasting(why error) bool {
 	for _, lasting := range []error{
 		errOtherBlock, errOtherState, errOtherResults, exchange.ErrOldPeer, exchange.NotHeld, exchange.NoApplication, exchange.Diverged,
 	} {
-		if errors.Is(m.why, lasting) {
+		if errors.Is(why, lasting) {
 			return true
 		}
 	}

@@ -79,6 +79,52 @@ func TestLargeSnapshotRestoreIsRepeatedAfterACrash(t *testing.T) {
 	})
 }
 
+// loseHome restarts a stopped node with nothing but its key and its application, which names its block from now on.
+func (w *stateNetwork) loseHome(i int) {
+	w.apps[i].Anonymous = false
+	w.up(i, func(c *node.Config) { c.Dir, c.Memory = w.t.TempDir(), ledger.NewMemory() })
+}
+
+func TestLargeSnapshotThatIsHalfRestoredIsNotAdoptedByANewHome(t *testing.T) {
+	withSnapshots(t, oneOfThree, func(_ *testing.T, w *stateNetwork) {
+		w.prunedPeriods()
+		await := w.onPoint(1, "Restoring", untilCancelled)
+		w.apps[1].Restart(0)
+		await()
+		w.down(1)
+		w.apps[1].SetHook(nil)
+
+		w.loseHome(1)
+		w.awaitProblem(1, time.Minute, "its state may be partly restored")
+		w.apps[1].Restart(0)
+		w.wantRestores(1, 1)
+	})
+}
+
+func TestLargeSnapshotsLetANewHomeKeepAWholeState(t *testing.T) {
+	withSnapshots(t, oneOfThree, func(_ *testing.T, w *stateNetwork) {
+		w.prunedPeriods()
+		w.down(1)
+		w.loseHome(1)
+		w.wantRestores(1, 0)
+
+		// At the height of a snapshot, only the operator knows that it is whole.
+		time.Sleep(snapshotPeriod)
+		height := w.grow(1)
+		w.awaitEqualStates()
+		w.down(1)
+		w.loseHome(1)
+		w.awaitProblem(1, time.Minute, fmt.Sprintf("if no restore was interrupted, start once with --app-trust %d", height))
+		w.down(1)
+		w.up(1, func(c *node.Config) { c.AppTrust = height })
+		w.wantRestores(1, 0)
+
+		w.down(1)
+		w.up(1, func(c *node.Config) { c.AppTrust = 0 })
+		w.wantRestores(1, 0)
+	})
+}
+
 func TestLargeSnapshotDownloadResumes(t *testing.T) {
 	withSnapshots(t, stateOptions{peers: 2, keep: 1, padding: 5 * transfer.ChunkSize}, func(t *testing.T, w *stateNetwork) {
 		_, newer := w.prunedPeriods()

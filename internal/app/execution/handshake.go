@@ -153,16 +153,31 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 		return fmt.Errorf("its state contradicts this peer's results: it reports the hash %q at height %d, and this peer has got the hash %x for that block: "+
 			"if the state is a correct copy, start once with --app-trust %[2]d; otherwise %[4]s",
 			hexOf(state.Hash), state.Height, stored.Hash, r.RebuildAdvice())
-	case namesBlock, state.Height == r.cfg.Trust, r.followsLastRecord(state.Height):
+	case state.Height == r.cfg.Trust, r.followsLastRecord(state.Height):
+		return r.adopt(ctx, state, id)
+	case namesBlock && stored == nil && r.mayHaveSnapshotAt(state.Height): // a replaced home has lost the marker
+		return fmt.Errorf("its state may be partly restored: it is at height %d, where peers may have taken a snapshot, and this peer "+
+			"has no record of it: if no restore was interrupted, start once with --app-trust %[1]d; otherwise %s", state.Height, r.RebuildAdvice())
+	case namesBlock:
 		return r.adopt(ctx, state, id)
 	}
+	return r.errUnknownState(state, stored)
+}
+
+// errUnknownState is the error for a state that names no block, and does not match the record at its height, which may be nil.
+func (r *Runner) errUnknownState(state app.State, stored *results.Record) error {
 	cause := "this peer has not executed that block"
 	if stored != nil {
 		cause = fmt.Sprintf("this peer has got the hash %x for that block", stored.Hash)
 	}
+
+	condition := "the state is from this network, as after a restore or a copy"
+	if r.mayHaveSnapshotAt(state.Height) {
+		condition = "the state is from this network, and no restore from a snapshot was interrupted"
+	}
 	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: "+
-		"if the state is from this network, as after a restore or a copy, start once with --app-trust %[1]d; otherwise %[4]s",
-		state.Height, state.Hash, cause, r.RebuildAdvice())
+		"if %s, start once with --app-trust %[1]d; otherwise %[5]s",
+		state.Height, state.Hash, cause, condition, r.RebuildAdvice())
 }
 
 // verifyAfterRefusal is verify for a state that may contain the refused block. Only the operator can vouch for it.

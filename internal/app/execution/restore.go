@@ -222,6 +222,14 @@ func (r *Runner) hasMarker() bool {
 	return r.snapshots.Keeper != nil && !errors.Is(err, fs.ErrNotExist)
 }
 
+// mayHaveSnapshotAt reports whether a restore can have led to a height. An ABCI application chooses the heights of its snapshots.
+func (r *Runner) mayHaveSnapshotAt(height uint64) bool {
+	if !r.restoresAfterReset() {
+		return false
+	}
+	return r.support() == transfer.OwnHeights || r.snapshots.Keeper.MayBeginPeriod(height)
+}
+
 func (r *Runner) removeMarker() error {
 	if err := os.Remove(r.snapshots.MarkerFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

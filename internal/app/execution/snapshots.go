@@ -17,6 +17,8 @@ type Snapshots interface {
 	HoldsCertified() bool
 	// IsDue reports whether a committed state is to be captured.
 	IsDue(state certificate.State) bool
+	// MayBeginPeriod reports whether a block may be the first of its period, so that peers capture its state.
+	MayBeginPeriod(height uint64) bool
 	// Write stores what write writes. Failed is told why a state that was due is not stored.
 	Write(ctx context.Context, state certificate.State, write func(io.Writer) error) error
 	Failed(height uint64, err error)

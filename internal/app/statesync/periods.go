@@ -21,6 +21,15 @@ func (k *Keeper) periodAt(height uint64) period {
 	return period(header.TimeNano / int64(k.cfg.Interval))
 }
 
+// MayBeginPeriod implements execution.Snapshots.
+func (k *Keeper) MayBeginPeriod(height uint64) bool {
+	if height < firstHeight {
+		return false
+	}
+	parent := k.periodAt(height - 1)
+	return parent == 0 || parent != k.periodAt(height)
+}
+
 // maxUncertified limits Status.Uncertified, since each period takes a search through the headers.
 const maxUncertified = 100
 

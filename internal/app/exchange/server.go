@@ -28,8 +28,9 @@ type server struct {
 	*Exchange
 	streams, smallTurns, bulkTurns places
 
-	signing   worker
-	reading   worker
+	// Each neighbour brings one job at a time to a worker, so the neighbours take turns.
+	signing   *Worker
+	reading   *Worker
 	manifests []encodedManifest // owned by the jobs of reading; the latest last
 }
 
@@ -40,8 +41,8 @@ func (e *Exchange) Run(ctx context.Context) error {
 		streams:    places{each: maxStreams},
 		smallTurns: places{each: 1},
 		bulkTurns:  places{each: 1},
-		signing:    newWorker(),
-		reading:    newWorker(),
+		signing:    NewWorker(),
+		reading:    NewWorker(),
 	}
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -3,7 +3,6 @@ package exchange
 import (
 	"context"
 	"sync"
-	"time"
 
 	"grapevine/block"
 )
@@ -67,45 +66,4 @@ func (p *places) addUsers(member block.PublicKey, n int) *semaphore {
 		delete(p.byMember, member)
 	}
 	return s
-}
-
-// worker runs one job at a time, in the order of their arrival, and rests as long as it has worked. No job may wait for a peer.
-// Each neighbour brings one job at a time, so the neighbours take turns.
-type worker chan time.Time // has the end of the rest while no job runs
-
-// maxRest keeps a stall of the disk or of a connection from being doubled.
-const maxRest = time.Second
-
-func newWorker() worker {
-	w := make(worker, 1)
-	w <- time.Time{}
-	return w
-}
-
-func (w worker) do(ctx context.Context, job func()) error {
-	var rested time.Time
-	select {
-	case rested = <-w:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	defer func() { w <- rested }()
-	if err := sleep(ctx, time.Until(rested)); err != nil {
-		return err
-	}
-
-	began := time.Now()
-	job()
-	rested = time.Now().Add(min(time.Since(began), maxRest))
-	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-	}
-	return context.Cause(ctx)
 }

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/app/exchange"
 	"grapevine/ledger"
 	"grapevine/proof"
 )
@@ -24,12 +25,12 @@ type Prover struct {
 	replica   Replica
 	collector *Collector
 	judge     *Judge
-	worker    *worker // not the signer's, so that clients do not delay other peers
+	worker    *exchange.Worker // not the signer's, so that clients do not delay other peers
 }
 
 // NewProver returns a prover. The judge is nil if there is no application.
 func NewProver(replica Replica, collector *Collector, judge *Judge) *Prover {
-	return &Prover{replica, collector, judge, newWorker()}
+	return &Prover{replica, collector, judge, exchange.NewWorker()}
 }
 
 // ProveState returns a proof of the state after a block. It needs no application at this peer.
@@ -68,7 +69,7 @@ func (p *Prover) prove(ctx context.Context, height uint64, complete func(*proof.
 		return nil, err
 	}
 
-	end, err := p.worker.begin(ctx)
+	end, err := p.worker.Begin(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -104,42 +104,6 @@ func (r Replica) storedAt(height uint64) (*stored, error) {
 	return &stored{Outcome: e.outcome()}, nil
 }
 
-// worker lets requests read blocks and results in turn, and rests as long as it works. A flood therefore takes the memory for
-// one block, and half a processor.
-type worker struct {
-	turn   chan struct{}
-	restTo time.Time // guarded by turn
-}
-
-const (
-	// minRest is the shortest rest that is worth a timer. Shorter ones add up.
-	minRest = 10 * time.Millisecond
-	// maxRest keeps a stall of the disk from being doubled.
-	maxRest = time.Second
-)
-
-func newWorker() *worker { return &worker{turn: make(chan struct{}, 1)} }
-
-// begin waits for a turn, which lasts until end is called.
-func (w *worker) begin(ctx context.Context) (end func(), _ error) {
-	select {
-	case w.turn <- struct{}{}:
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	if rest := time.Until(w.restTo); rest >= minRest && !sleep(ctx, rest) {
-		<-w.turn
-		return nil, ctx.Err()
-	}
-
-	begun := time.Now()
-	owed := max(w.restTo.Sub(begun), 0)
-	return func() {
-		w.restTo = time.Now().Add(min(owed+time.Since(begun), maxRest))
-		<-w.turn
-	}, nil
-}
-
 // sleep returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {

@@ -3,10 +3,7 @@ package outcomes
 import (
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"grapevine/app"
 	"grapevine/block"
@@ -34,24 +31,4 @@ func TestResultsRootDependsOnNoLog(t *testing.T) {
 			t.Errorf("logs of %d bytes give another root", len(log))
 		}
 	}
-}
-
-func TestWorkerRestsAsLongAsItWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorker()
-		begun := time.Now()
-		var requests sync.WaitGroup
-		for range 1000 {
-			requests.Go(func() {
-				end := testkit.Must(w.begin(t.Context()))
-				time.Sleep(time.Millisecond)
-				end()
-			})
-		}
-		requests.Wait()
-
-		if took := time.Since(begun); took != 2*time.Second-minRest {
-			t.Errorf("a second of work takes %v", took)
-		}
-	})
 }

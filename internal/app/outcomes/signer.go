@@ -17,7 +17,7 @@ type Signer struct {
 	replica    Replica
 	key        sig.Key
 	isDiverged func() bool
-	worker     *worker
+	worker     *exchange.Worker
 	signed     cache[recordKey, signedOutcome]
 }
 
@@ -31,7 +31,7 @@ type signedOutcome struct {
 
 // NewSigner returns a signer. It calls isDiverged only if there is an application.
 func NewSigner(replica Replica, key sig.Key, isDiverged func() bool) *Signer {
-	return &Signer{replica: replica, key: key, isDiverged: isDiverged, worker: newWorker()}
+	return &Signer{replica: replica, key: key, isDiverged: isDiverged, worker: exchange.NewWorker()}
 }
 
 // SignOutcome implements exchange.Signer.
@@ -81,7 +81,7 @@ func (s *Signer) signOnce(ctx context.Context, key recordKey) (signedOutcome, er
 		return signed, nil
 	}
 
-	end, err := s.worker.begin(ctx)
+	end, err := s.worker.Begin(ctx)
 	if err != nil {
 		return signedOutcome{}, err
 	}

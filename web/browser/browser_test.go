@@ -147,14 +147,11 @@ func killed(t *testing.T, p *page, dir string, gone local.Peer) {
 	p.await(t, fmt.Sprintf(`document.querySelector("#peers-rows .absent a").title === %q`, gone.ID))
 }
 
-// account compares what stands there of a peer with what the node says: it has been drawn many times by now.
+// account waits until the page shows each entry of the killed peer's history once. It has drawn that history many times by now.
 func account(t *testing.T, p *page) {
-	var shown, told []string
-	p.run(t, `[...document.querySelectorAll("#peer-facts dt")].map(e => e.textContent).filter(text => /^\d/.test(text))`, &shown)
-	p.run(t, `fetch("v1/members/" + location.hash.split("/")[1]).then(r => r.json()).then(r => r.history.map(j => j.state))`, &told)
-	if len(told) == 0 || len(shown) != len(told) {
-		t.Errorf("%d judgements are shown of the %d that there are: %q, %q", len(shown), len(told), shown, told)
-	}
+	const shown = `[...document.querySelectorAll("#peer-facts dt")].filter(e => /^\d/.test(e.textContent)).length`
+	const told = `(await (await fetch("v1/members/" + location.hash.split("/")[1])).json()).history.length`
+	p.await(t, shown+" > 0 && "+shown+" === "+told)
 }
 
 // accessible has axe-core look at the whole page, in two widths and both colours, and looks itself whether it fits.

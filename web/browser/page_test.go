@@ -118,15 +118,18 @@ func (p *page) run(t *testing.T, expression string, value any) {
 	}
 }
 
-// await waits until an expression is true.
+// await waits until an expression is true. The expression may use await.
 func (p *page) await(t *testing.T, expression string) {
 	t.Helper()
 	var text string
-	p.run(t, fmt.Sprintf(`new Promise(done => {
+	p.run(t, fmt.Sprintf(`(async () => {
 		const end = Date.now() + %d;
-		const look = () => (%s) ? done("") : Date.now() > end ? done(document.body.innerText) : setTimeout(look, 50);
-		look();
-	})`, (patience-10*time.Second).Milliseconds(), expression), &text)
+		while (!(%s)) {
+			if (Date.now() > end) return document.body.innerText || "nothing";
+			await new Promise(done => setTimeout(done, 50));
+		}
+		return "";
+	})()`, (patience-10*time.Second).Milliseconds(), expression), &text)
 	if text != "" {
 		t.Fatalf("the page never has\n%s\nIt shows:\n%s", expression, text)
 	}

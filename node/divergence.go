@@ -111,8 +111,15 @@ func (c *stateComparison) publishConfirmation(confirmation string, members int) 
 
 // replicas returns the other members with their claims: those that the rules name, and in an open network all that this node knows.
 func (c *stateComparison) replicas() divergence.Network {
-	rules := c.rules()
-	network := divergence.Network{Open: !rules.Permissioned, Quorum: rules.Threshold, IsOrderer: rules.IsOrderer(c.key)}
+	state := c.ledger.State()
+	rules := state.Rules()
+	network := divergence.Network{
+		Open:       !rules.Permissioned,
+		Quorum:     rules.Threshold,
+		IsOrderer:  rules.IsOrderer(c.key),
+		IsOutdated: c.results.Next() > state.Tip.Height+1,
+	}
+
 	listed := map[wire.PeerID]bool{c.host.ID(): true}
 	add := func(p wire.PeerID, isOrderer bool) {
 		if !listed[p] {

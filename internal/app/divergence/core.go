@@ -67,6 +67,8 @@ type Network struct {
 	// Quorum is the number of orderers that certify an outcome. IsOrderer means that this member is an orderer.
 	Quorum    int
 	IsOrderer bool
+	// IsOutdated means that these are the members and rules of an earlier height than the replica's, as after a reset of the ledger.
+	IsOutdated bool
 }
 
 // Verdict is the result of the comparison with the other members' latest comparable claims.
@@ -288,6 +290,10 @@ func heightOf(claim string) (uint64, bool) {
 
 // stands reports whether the members of the finding may still be a majority. Only claims at its height or above refute that.
 func (c *Core) stands(n Network) bool {
+	if n.IsOutdated {
+		return true
+	}
+
 	members := len(n.Members) + 1
 	if n.Open { // after a start, this replica does not know them all yet
 		members = max(members, c.finding.Members)

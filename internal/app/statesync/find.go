@@ -29,8 +29,9 @@ const (
 // search is one call of Find.
 type search struct {
 	*Keeper
-	need   execution.Need
-	choice choice
+	need        execution.Need
+	hasDiverged bool
+	choice      choice
 }
 
 // Find implements execution.Snapshots.
@@ -38,7 +39,7 @@ func (k *Keeper) Find(ctx context.Context, need execution.Need) (*snapshots.Snap
 	rules := k.rules()
 	certifiesAlone := rules.Threshold == 1 && rules.IsOrderer(k.cfg.Key.Public())
 	hasDiverged := k.cfg.Runner.Diverged() != nil
-	s := search{k, need, choice{
+	s := search{k, need, hasDiverged, choice{
 		above:        need.Above,
 		below:        need.Below,
 		vouched:      k.cfg.Vouched,
@@ -246,6 +247,13 @@ func (s *search) check(m *certificate.Manifest) error {
 	}
 	if s.isAbandoned(m.State) {
 		return fmt.Errorf("its block %s is on another branch of the chain", m.State.Block.Short())
+	}
+
+	// A certificate may be older than a repair, or come from a single orderer whose replica is wrong. So it overrules no results
+	// without a verdict.
+	if !s.hasDiverged && s.isContradicted(m.State) && !s.choice.vouchesFor(m.Hash()) {
+		return errors.New("this peer has computed another state for that block: compare the hashes with other peers, " +
+			"and if this peer's are wrong, stop it and delete its results directory")
 	}
 	return nil
 }

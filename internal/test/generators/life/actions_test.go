@@ -147,7 +147,10 @@ func (w *network) longAbsence(s step) bool {
 			grown = w.growBy(5)
 		}
 	}
-	if w.setup.forgets() && variant(s.Arg/3, true, true, false) { // running peers still have hundreds of deleted blocks in memory
+
+	// Running peers still have hundreds of deleted blocks in memory. If the absent peer has stopped the chain instead, it may have blocks
+	// that the anchor lacks, and prune them before a restarted anchor has connected.
+	if grown && w.setup.forgets() && variant(s.Arg/3, true, true, false) {
 		w.restartOthers(p)
 	}
 	p.disconnectFor(0)

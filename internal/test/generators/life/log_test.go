@@ -54,7 +54,7 @@ func (l *logChecker) Handle(_ context.Context, r slog.Record) error {
 	case r.Message == "node fails, and ends": // Run returns the error
 	case strings.HasPrefix(r.Message, "orderer signs nothing") && l.peer.hasForgot.Load():
 	case r.Message == "orderer signs nothing" && awaitsRenewal.MatchString(line.String()) && l.peer.mayHaveJoinedEarly():
-	case r.Message == "an orderer has voted for two blocks in one round" && l.peer.w.hasOldCopies.Load():
+	case r.Message == "an orderer has voted for two blocks in one round" && l.peer.w.mayEquivocate.Load():
 	case r.Level >= slog.LevelError || slices.Contains(accusations, r.Message):
 		l.peer.w.fail("a peer logs: "+withoutDetails(r.Message), "%s", &line)
 	}

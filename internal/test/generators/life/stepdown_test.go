@@ -28,7 +28,8 @@ func (w *network) stepDown(s step) bool {
 		return false
 	}
 	isAble := func(p *peer) bool {
-		return p.isReady() && ordersByBFT(p.rules()) && p.rules().IsOrderer(p.key.Public())
+		isOldCopy := p.oldCopyUntil > w.anchor().height() // it may have forgotten a handover, and only the next block shows that
+		return p.isReady() && !isOldCopy && ordersByBFT(p.rules()) && p.rules().IsOrderer(p.key.Public())
 	}
 	p := w.find(s, func(p *peer) bool { return p.key.Public() == tip.Producer && isAble(p) })
 	if p == nil {

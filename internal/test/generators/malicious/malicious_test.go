@@ -153,6 +153,7 @@ func (w *world) replaceStrandedLedgers() {
 			explore.Count("stranded newcomers", 1)
 			w.stop(p)
 			p.config.Memory = ledger.NewMemory()
+			p.config.Bootstrap = []string{w.address(1)} // the member has left, and a peer without a directory remembers no neighbours
 			w.start(p)
 		}
 	}

@@ -148,8 +148,10 @@ func (w *network) longAbsence(s step) bool {
 		}
 	}
 
-	// Running peers still have hundreds of deleted blocks in memory. If the absent peer has stopped the chain instead, it may have blocks
-	// that the anchor lacks, and prune them before a restarted anchor has connected.
+	// Peers serve pruned blocks from memory until they restart, so only a restart makes those blocks unavailable.
+	//
+	// Nobody restarts if the chain has stalled. The absent peer may then have the only copy of the newest blocks, and could prune them
+	// before the restarted peers have reconnected.
 	if grown && w.setup.forgets() && variant(s.Arg/3, true, true, false) {
 		w.restartOthers(p)
 	}

@@ -98,7 +98,7 @@ func (w *network) rollBack(s step) (isDone bool) {
 		r, height := w.anchor().rules(), w.anchor().height()
 		others := slices.DeleteFunc(w.peers(), func(other *peer) bool { return other == p || other.oldCopyUntil <= height })
 		if isDone = len(others) < (len(r.Orderers)-1)/3; isDone {
-			w.mayEquivocate.Store(true)
+			p.mayEquivocate.Store(true)
 			p.oldCopyUntil = height + 1 // it was not ahead of the anchor
 			p.replaceHome(p.image)
 		}

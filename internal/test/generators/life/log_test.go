@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/genesis"
 	"grapevine/internal/text/logline"
 )
 
@@ -54,11 +55,19 @@ func (l *logChecker) Handle(_ context.Context, r slog.Record) error {
 	case r.Message == "node fails, and ends": // Run returns the error
 	case strings.HasPrefix(r.Message, "orderer signs nothing") && l.peer.hasForgot.Load():
 	case r.Message == "orderer signs nothing" && awaitsRenewal.MatchString(line.String()) && l.peer.mayHaveJoinedEarly():
-	case r.Message == "an orderer has voted for two blocks in one round" && l.peer.w.mayEquivocate.Load():
+	case r.Message == "an orderer has voted for two blocks in one round" && l.peer.w.expectsEquivocation(line.String()):
 	case r.Level >= slog.LevelError || slices.Contains(accusations, r.Message):
 		l.peer.w.fail("a peer logs: "+withoutDetails(r.Message), "%s", &line)
 	}
 	return nil
+}
+
+// expectsEquivocation reports whether a log line names an orderer whose operator has made it forget its votes.
+func (w *network) expectsEquivocation(line string) bool {
+	return slices.ContainsFunc(w.peers(), func(p *peer) bool {
+		isNamed := strings.Contains(line, " orderer="+genesis.PeerID(p.key.Public()))
+		return isNamed && p.mayEquivocate.Load()
+	})
 }
 
 var details = regexp.MustCompile(`\S*[0-9]\S*`)

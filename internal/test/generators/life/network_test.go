@@ -25,16 +25,15 @@ const maxPeers = 7
 
 // network is the peers of a life, and their links. Only the goroutine of the life changes it.
 type network struct {
-	t             *testing.T
-	seed          uint64
-	setup         setup
-	genesis       *genesis.Genesis
-	began         time.Time
-	links         *simlinks.Network
-	history       history
-	clients       *clients
-	isUp          atomic.Bool // all peers have been ready once
-	mayEquivocate atomic.Bool // an orderer votes without its earlier votes, after a rollback or --reset-lock
+	t       *testing.T
+	seed    uint64
+	setup   setup
+	genesis *genesis.Genesis
+	began   time.Time
+	links   *simlinks.Network
+	history history
+	clients *clients
+	isUp    atomic.Bool // all peers have been ready once
 
 	mu    sync.Mutex
 	all   []*peer // guarded by mu

@@ -38,7 +38,8 @@ type peer struct {
 	app      *testapp.Snapshotting // nil: it has none
 	appHangs atomic.Int32          // counts its calls that hang
 
-	oldCopyUntil uint64 // it counts as a faulty orderer until the chain has this height
+	oldCopyUntil  uint64      // it counts as a faulty orderer until the chain has this height
+	mayEquivocate atomic.Bool // a rollback or --reset-lock has let it vote without the log of its earlier votes
 
 	resetLock bool     // the next start has --reset-lock
 	appTrust  uint64   // --app-trust of the next start

@@ -145,7 +145,7 @@ func (w *network) applyRemedies() {
 		w.logf("remedy: %v starts with --reset-lock", oldest)
 		oldest.stop()
 		oldest.resetLock = true
-		w.mayEquivocate.Store(true)
+		oldest.mayEquivocate.Store(true)
 		oldest.start()
 	}
 }

@@ -28,8 +28,9 @@ func (w *network) stepDown(s step) bool {
 		return false
 	}
 	isAble := func(p *peer) bool {
-		isOldCopy := p.oldCopyUntil > w.anchor().height() // it may have forgotten a handover, and only the next block shows that
-		return p.isReady() && !isOldCopy && ordersByBFT(p.rules()) && p.rules().IsOrderer(p.key.Public())
+		// An orderer that was rolled back may not know that the leader has changed, until it gets the next block.
+		isRolledBack := p.oldCopyUntil > w.anchor().height()
+		return p.isReady() && !isRolledBack && ordersByBFT(p.rules()) && p.rules().IsOrderer(p.key.Public())
 	}
 	p := w.find(s, func(p *peer) bool { return p.key.Public() == tip.Producer && isAble(p) })
 	if p == nil {

@@ -153,7 +153,8 @@ func (w *world) replaceStrandedLedgers() {
 			explore.Count("stranded newcomers", 1)
 			w.stop(p)
 			p.config.Memory = ledger.NewMemory()
-			p.config.Bootstrap = []string{w.address(1)} // the member has left, and a peer without a directory remembers no neighbours
+			// Its bootstrap peer was the malicious member, which has left. A peer that runs in memory saves no other addresses.
+			p.config.Bootstrap = []string{w.address(1)}
 			w.start(p)
 		}
 	}

@@ -77,6 +77,7 @@ type clusterPeer struct {
 	heights  map[block.ID]uint64         // of the transactions in blocks
 	advanced chan struct{}
 	bodies   map[block.ID]*block.Block
+	arrived  chan struct{} // closed and replaced when bodies gets a block
 	sealed   map[block.ID]*block.Seal
 }
 
@@ -109,6 +110,7 @@ func newCluster(t *testing.T, peers, orderers int, steps ...chain.Step) *cluster
 	}
 	for _, p := range c.peers {
 		p.states, p.heights, p.advanced = []*chain.State{chain.New(c.rules)}, map[block.ID]uint64{}, make(chan struct{})
+		p.arrived = make(chan struct{})
 		p.latest.Store(p.states[0])
 		if p.pool, err = mempool.Open(mempool.Config{
 			Genesis: g.ID(), Limits: g.BlockLimits(), Committed: p.committed,
@@ -259,6 +261,10 @@ func (p *clusterPeer) Spread(_ context.Context, b *block.Block) error {
 
 func (p *clusterPeer) take(b *block.Block) {
 	p.c.mu.Lock()
+	if p.bodies[b.ID()] == nil {
+		close(p.arrived)
+		p.arrived = make(chan struct{})
+	}
 	p.bodies[b.ID()] = b
 	p.c.mu.Unlock()
 	p.appendSealed()
@@ -293,29 +299,40 @@ func (p *clusterPeer) shareTxs() {
 	})
 }
 
+// fetch returns a block as soon as it arrives, as a node does. Polling would delay a block whenever the scheduler lets a
+// proposal overtake it.
 func (p *clusterPeer) fetch(ctx context.Context, _ uint64, id block.ID) (*block.Block, error) {
-	c := p.c
+	askAgain := time.After(0)
 	for {
-		c.mu.Lock()
-		b := p.bodies[id]
-		c.mu.Unlock()
+		p.c.mu.Lock()
+		b, arrived := p.bodies[id], p.arrived
+		p.c.mu.Unlock()
 		if b != nil {
 			return b, nil // a node has checked it on arrival, perhaps by other rules than those of its height
 		}
-		c.toOthers(p, func(q *clusterPeer) {
-			c.mu.Lock()
-			b := q.bodies[id]
-			c.mu.Unlock()
-			if b != nil {
-				c.send(q, p, func(p *clusterPeer) { p.take(b) })
-			}
-		})
+
 		select {
-		case <-time.After(50 * time.Millisecond):
+		case <-arrived:
+		case <-askAgain:
+			p.askFor(id)
+			askAgain = time.After(50 * time.Millisecond)
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// askFor asks all other peers for a block.
+func (p *clusterPeer) askFor(id block.ID) {
+	c := p.c
+	c.toOthers(p, func(q *clusterPeer) {
+		c.mu.Lock()
+		b := q.bodies[id]
+		c.mu.Unlock()
+		if b != nil {
+			c.send(q, p, func(p *clusterPeer) { p.take(b) })
+		}
+	})
 }
 
 // Seal implements Blocks.

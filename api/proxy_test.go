@@ -16,13 +16,14 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/test/testkit"
 )
 
 // proxied puts a reverse proxy before the API that behaves like nginx by default: it uses HTTP/1 only, replaces the
 // Host header by an address, and refuses requests above 1 MiB.
 func proxied(w *world) *httptest.Server {
 	to, _ := url.Parse(w.url(""))
-	proxy := httputil.NewSingleHostReverseProxy(to)
+	proxy := testkit.BufferRequests(httputil.NewSingleHostReverseProxy(to))
 	s := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if r.ContentLength > 1<<20 {
 			rw.WriteHeader(http.StatusRequestEntityTooLarge)

@@ -24,10 +24,10 @@ import (
 // proxy starts a reverse proxy for all peers that speaks only HTTP/1.1, as nginx does by default. It returns the function that connects to it.
 func (n *network) proxy(edit func(*http.Response) error) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	upstream, memory, quiet := &http.Transport{DialContext: n.dial}, api.NewMemory(), log.New(io.Discard, "", 0)
-	forward := &httputil.ReverseProxy{
+	forward := testkit.BufferRequests(&httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: r.In.Host}) },
 		Transport: upstream, FlushInterval: -1, ModifyResponse: edit, ErrorLog: quiet,
-	}
+	})
 	server := &http.Server{ErrorLog: quiet, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == "PRI" { // the preface of HTTP/2
 			panic(http.ErrAbortHandler)

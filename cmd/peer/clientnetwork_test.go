@@ -44,8 +44,9 @@ func newClientNetwork(t *testing.T) *clientNetwork {
 	}))
 	n.api = n.start(t, node.Config{Key: orderer}).APIAddr()
 	peer(t, "chain", "propose", "--set", "max_block_txs=999", "--key", n.keyFile, "--submit", "--api", n.api).Want(t, cli.ExitOK)
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.api})
 	mux := http.NewServeMux()
-	mux.Handle("/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.api}))
+	mux.Handle("/", testkit.BufferRequests(forward))
 	mux.HandleFunc("POST /v1/txs", func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, `{"verdicts":[{"id":"","status":"refused","code":"halted","reason":"halted","retry":false,"height":0,"index":0}]}`)
 	})

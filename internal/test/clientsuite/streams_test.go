@@ -21,7 +21,7 @@ import (
 
 // startFilter returns the address of a proxy that refuses a request if a function, which may change it, returns an error.
 func startFilter(t *testing.T, target string, filter func(*http.Request) error) string {
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: target})
+	proxy := testkit.BufferRequests(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: target}))
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == "PRI" { // the preface of HTTP/2
 			panic(http.ErrAbortHandler)
@@ -30,7 +30,6 @@ func startFilter(t *testing.T, target string, filter func(*http.Request) error) 
 			connect.NewErrorWriter().Write(w, r, err)
 			return
 		}
-		http.NewResponseController(w).EnableFullDuplex() // or an early answer would close the request's body
 		proxy.ServeHTTP(w, r)
 	}))
 	t.Cleanup(s.Close)

@@ -15,6 +15,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
@@ -341,7 +342,11 @@ func TestLargeRestoredOrdererDialsAReadmittedPeerBeforeItSigns(t *testing.T) {
 		w.up(0, false)
 		time.Sleep(2 * time.Minute)
 		w.partition.Store(nil)
-		w.waitFor(time.Minute, "the orderer has the real chain", func() bool { return w.nodes[0].Tip() == w.nodes[2].Tip() })
+
+		// It can take three connections, each after the longest back-off. The peer may dial first, and is turned away as a removed
+		// member. The end of its grace period may then close the orderer's own connection before catch-up has begun.
+		const threeDials = 3 * (upkeep.DialTimeout + upkeep.MaxDelay)
+		w.waitFor(threeDials, "the orderer has the real chain", func() bool { return w.nodes[0].Tip() == w.nodes[2].Tip() })
 	})
 }
 

@@ -343,8 +343,8 @@ func TestLargeRestoredOrdererDialsAReadmittedPeerBeforeItSigns(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		w.partition.Store(nil)
 
-		// It can take three connections, each after the longest back-off. The peer may dial first, and is turned away as a removed
-		// member. The end of its grace period may then close the orderer's own connection before catch-up has begun.
+		// Catch-up can need three dials, each after the longest back-off. If the peer dials first, the orderer treats it as a removed
+		// member, and closes all connections to it 30 s later. That can interrupt the second attempt.
 		const threeDials = 3 * (upkeep.DialTimeout + upkeep.MaxDelay)
 		w.waitFor(threeDials, "the orderer has the real chain", func() bool { return w.nodes[0].Tip() == w.nodes[2].Tip() })
 	})

@@ -299,10 +299,10 @@ func (p *clusterPeer) shareTxs() {
 	})
 }
 
-// fetch returns a block as soon as it arrives, as a node does. Polling would delay a block whenever the scheduler lets a
-// proposal overtake it.
+// fetch returns a block as soon as it arrives, and asks other peers only for one that is overdue, as a node does. Polling would
+// delay a block whenever the scheduler lets a proposal overtake it.
 func (p *clusterPeer) fetch(ctx context.Context, _ uint64, id block.ID) (*block.Block, error) {
-	askAgain := time.After(0)
+	overdue := time.Tick(50 * time.Millisecond)
 	for {
 		p.c.mu.Lock()
 		b, arrived := p.bodies[id], p.arrived
@@ -313,9 +313,8 @@ func (p *clusterPeer) fetch(ctx context.Context, _ uint64, id block.ID) (*block.
 
 		select {
 		case <-arrived:
-		case <-askAgain:
+		case <-overdue:
 			p.askFor(id)
-			askAgain = time.After(50 * time.Millisecond)
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}

@@ -104,10 +104,16 @@ func TestSoakCommands(t *testing.T) {
 			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // so that the script stops its peers
 			cmd.WaitDelay = time.Minute
 			out, err := cmd.CombinedOutput()
-			t.Logf("%s", out)
 			if err != nil {
-				t.Error(err)
+				t.Errorf("%v; the output ends with:\n%s", err, fromLastBlock(string(out)))
 			}
+			t.Logf("the whole output:\n%s", out)
 		})
 	}
+}
+
+// fromLastBlock returns a script's output from the heading of the last block that it has run. The cause of a failure is there.
+func fromLastBlock(out string) string {
+	heading := strings.LastIndex(out, "\n== ")
+	return out[heading+1:]
 }

@@ -34,7 +34,9 @@ rm -r alice
 peer restore mnt/backup/alice --home alice
 peer start --home alice
 ready alice
-eventually grep -q "$(id --home alice)" bob/neighbours # as the orderer, bob will need most of its stored neighbours
+
+# As the next orderer, bob will wait for most of its stored neighbours. Alice will be down then, so dave must be among them.
+eventually grep -q "$(id --home dave)" bob/neighbours
 
 # Only dave gets block 2, and is down when the lock is reset: the manual warns against that.
 stop bob

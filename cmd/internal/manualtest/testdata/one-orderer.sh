@@ -50,6 +50,7 @@ ready alice
 commit alice bob
 peer start --home dave
 for name in alice bob dave; do eventually reports "$name" halted; done
+eventually reports bob 'neighbours 2' # bob and dave may need alice to find each other
 
 # The administrator continues the branch of alice and bob, and dave gives up his block.
 observe docs/emergencies.md#a-network-that-has-halted 1

@@ -18,6 +18,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/internal/ordering/bft"
 	"grapevine/mempool"
 )
@@ -299,10 +300,10 @@ func (p *clusterPeer) shareTxs() {
 	})
 }
 
-// fetch returns a block as soon as it arrives, and asks other peers only for one that is overdue, as a node does. Polling would
-// delay a block whenever the scheduler lets a proposal overtake it.
+// fetch waits for the body of a proposed block, which may arrive after the proposal. Like a node, it returns as soon as the body
+// arrives, and requests the body from the other peers after each time-out.
 func (p *clusterPeer) fetch(ctx context.Context, _ uint64, id block.ID) (*block.Block, error) {
-	overdue := time.Tick(50 * time.Millisecond)
+	overdue := time.Tick(finality.ProposalTimeout)
 	for {
 		p.c.mu.Lock()
 		b, arrived := p.bodies[id], p.arrived

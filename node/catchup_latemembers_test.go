@@ -343,8 +343,9 @@ func TestLargeRestoredOrdererDialsAReadmittedPeerBeforeItSigns(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		w.partition.Store(nil)
 
-		// Catch-up can need three dials, each after the longest back-off. If the peer dials first, the orderer treats it as a removed
-		// member, and closes all connections to it 30 s later. That can interrupt the second attempt.
+		// The orderer may have to dial peer 2 three times, with the maximum back-off before each dial. Its restored ledger still lists
+		// peer 2 as removed. So an inbound connection from peer 2 starts a grace period of 30 s, after which the orderer closes all
+		// connections to that peer, even one that it has just dialled.
 		const threeDials = 3 * (upkeep.DialTimeout + upkeep.MaxDelay)
 		w.waitFor(threeDials, "the orderer has the real chain", func() bool { return w.nodes[0].Tip() == w.nodes[2].Tip() })
 	})

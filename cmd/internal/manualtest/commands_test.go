@@ -105,15 +105,16 @@ func TestSoakCommands(t *testing.T) {
 			cmd.WaitDelay = time.Minute
 			out, err := cmd.CombinedOutput()
 			if err != nil {
-				t.Errorf("%v; the output ends with:\n%s", err, fromLastBlock(string(out)))
+				t.Errorf("%v; the output ends with:\n%s", err, lastSection(string(out)))
 			}
 			t.Logf("the whole output:\n%s", out)
 		})
 	}
 }
 
-// fromLastBlock returns a script's output from the heading of the last block that it has run. The cause of a failure is there.
-func fromLastBlock(out string) string {
+// lastSection returns the end of a script's output, from the last "== PAGE#SECTION N" heading on. A script exits at its first
+// error, so this part has the error message.
+func lastSection(out string) string {
 	heading := strings.LastIndex(out, "\n== ")
 	return out[heading+1:]
 }

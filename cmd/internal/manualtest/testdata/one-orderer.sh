@@ -35,7 +35,8 @@ peer restore mnt/backup/alice --home alice
 peer start --home alice
 ready alice
 
-# As the next orderer, bob will wait for most of its stored neighbours. Alice will be down then, so dave must be among them.
+# Bob will replace alice as the orderer. Before he signs, he needs a quorum of the peers in his neighbours file, counting himself.
+# Alice will be down, so the file must list dave.
 eventually grep -q "$(id --home dave)" bob/neighbours
 
 # Only dave gets block 2, and is down when the lock is reset: the manual warns against that.
@@ -50,7 +51,9 @@ ready alice
 commit alice bob
 peer start --home dave
 for name in alice bob dave; do eventually reports "$name" halted; done
-eventually reports bob 'neighbours 2' # bob and dave may need alice to find each other
+
+# Bob and dave may discover each other only through alice, so they must connect before she stops.
+eventually reports bob 'neighbours 2'
 
 # The administrator continues the branch of alice and bob, and dave gives up his block.
 observe docs/emergencies.md#a-network-that-has-halted 1

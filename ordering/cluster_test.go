@@ -18,7 +18,6 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/dissemination/finality"
 	"grapevine/internal/ordering/bft"
 	"grapevine/mempool"
 )
@@ -303,7 +302,8 @@ func (p *clusterPeer) shareTxs() {
 // fetch waits for the body of a proposed block, which may arrive after the proposal. Like a node, it returns as soon as the body
 // arrives, and requests the body from the other peers after each time-out.
 func (p *clusterPeer) fetch(ctx context.Context, _ uint64, id block.ID) (*block.Block, error) {
-	overdue := time.Tick(finality.ProposalTimeout)
+	const proposalTimeout = 300 * time.Millisecond // as in package finality
+	overdue := time.Tick(proposalTimeout)
 	for {
 		p.c.mu.Lock()
 		b, arrived := p.bodies[id], p.arrived

@@ -3,6 +3,7 @@ package p2p
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -49,6 +50,9 @@ func (t *tracer) RecvRPC(rpc *pubsub.RPC) {
 func (t *tracer) SendRPC(rpc *pubsub.RPC, _ peer.ID) {
 	t.m.pubsubBytes.WithLabelValues("out").Add(float64(proto.Size(&rpc.RPC)))
 }
+
+// SendRPCCompleted implements pubsub.RawTracer.
+func (t *tracer) SendRPCCompleted(*pubsub.RPC, peer.ID, time.Duration) {}
 
 // DropRPC implements pubsub.RawTracer: a neighbour's queue was full.
 func (t *tracer) DropRPC(rpc *pubsub.RPC, _ peer.ID) {

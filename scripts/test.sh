@@ -57,7 +57,7 @@ for step in "${steps[@]}"; do
 	fi
 done
 if ! command -v go >/dev/null; then
-	echo 'scripts/test.sh: go is not on the PATH: install Go 1.26 or later' >&2
+	echo 'scripts/test.sh: go is not on the PATH: install Go 1.26.6 or later' >&2
 	exit 1
 fi
 

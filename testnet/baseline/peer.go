@@ -259,6 +259,8 @@ func (t tracer) ThrottlePeer(peer.ID)                     {}
 func (t tracer) RecvRPC(*pubsub.RPC)                      {}
 func (t tracer) SendRPC(*pubsub.RPC, peer.ID)             {}
 
+func (t tracer) SendRPCCompleted(*pubsub.RPC, peer.ID, time.Duration) {}
+
 // queue is the capacity of GossipSub's queues, in messages: the chunks of 64 blocks of 4 MiB.
 const queue = 16 << 10
 

@@ -304,8 +304,9 @@ func TestLargeClientsTakeTurns(t *testing.T) {
 					time.Sleep(250 * time.Millisecond)
 					tx, begun := w.tx("k=v"), time.Now()
 					judge := func(what string, err error) {
-						if took := time.Since(begun); err != nil || took > c.call+300*time.Millisecond {
-							failures <- fmt.Errorf("a %s has taken %v: %v", what, took, err)
+						testkit.AtMost(t, "time of a "+what, time.Since(begun), c.call+300*time.Millisecond)
+						if err != nil {
+							failures <- fmt.Errorf("a %s has failed: %w", what, err)
 						}
 					}
 					rounds.Go(func() {

@@ -15,6 +15,7 @@ import (
 	"grapevine/chain"
 	"grapevine/internal/api/cause"
 	"grapevine/internal/test/testapp"
+	"grapevine/internal/test/testkit"
 	"grapevine/internal/text/refusal"
 	"grapevine/mempool"
 	"grapevine/node"
@@ -178,9 +179,7 @@ func (o overload) run(t *testing.T) *overloadRun {
 func (o overload) wantBackPressure(t *testing.T) *overloadRun {
 	r := o.run(t)
 	o.wantReadyAndBusy(t, r)
-	if r.backlog >= 10*time.Second {
-		t.Errorf("the backlog has reached %v", r.backlog)
-	}
+	testkit.AtMost(t, "largest backlog", r.backlog, 10*time.Second-time.Millisecond)
 	return r
 }
 
@@ -188,9 +187,8 @@ func (o overload) wantReadyAndBusy(t *testing.T, r *overloadRun) {
 	if slices.Max(r.notReady[:o.orderers]) > 0 {
 		t.Errorf("the peers were not ready for %v seconds", r.notReady)
 	}
-	if capacity := int64(o.seconds) * int64(time.Second/o.costs[0]); r.executed < capacity*9/10 {
-		t.Errorf("%d transactions were executed: want 90 %% of %d", r.executed, capacity)
-	}
+	capacity := int64(o.seconds) * int64(time.Second/o.costs[0])
+	testkit.AtLeast(t, "executed transactions", r.executed, capacity*9/10)
 }
 
 // twiceTheCapacity returns the overload of equal orderers through one further peer.
@@ -239,9 +237,8 @@ func TestLargeOverloadWithABlockEveryFiveSeconds(t *testing.T) {
 	r := o.run(t)
 
 	o.wantReadyAndBusy(t, r)
-	if remaining := time.Duration(r.accepted.Load()-r.executed) * contractCost; remaining >= 10*time.Second {
-		t.Errorf("the backlog is still %v", remaining)
-	}
+	remaining := time.Duration(r.accepted.Load()-r.executed) * contractCost
+	testkit.AtMost(t, "backlog at the end", remaining, 10*time.Second-time.Millisecond)
 }
 
 // The orderer's overload does not hide a replica that is slower still.

@@ -123,9 +123,8 @@ func TestHangingApplicationHoldsNothingUp(t *testing.T) {
 		}
 		w.commit(0, w.change(0, chain.Step{Action: chain.SetMaxBlockTxs, Value: 50}), time.Second)
 		begun := time.Now()
-		if w.stopNode(0); time.Since(begun) > 3*time.Second {
-			t.Errorf("the node took %v to stop", time.Since(begun))
-		}
+		w.stopNode(0)
+		testkit.AtMost(t, "time to stop", time.Since(begun), 3*time.Second)
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/internal/ordering/bft"
 	"grapevine/internal/test/simlinks"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 	"grapevine/ordering"
 )
@@ -89,15 +90,16 @@ func removeLeaderBehindBacklog(t *testing.T, backlog, copies int) {
 		wrapped = append(wrapped, sig.NewKey([32]byte{67, byte(i)}).SignTx(w.genesis.ID(), change.TxFields))
 	}
 	push(wrapped...)
-	for ; f.cfg.State().Rules().Number == 0 && time.Since(begin) < time.Minute; time.Sleep(20 * time.Millisecond) {
+	for ; f.cfg.State().Rules().Number == 0 && time.Since(begin) < testkit.Deadline; time.Sleep(20 * time.Millisecond) {
 		lead()
 	}
 	took := time.Since(begin)
 	t.Logf("the change took %v, at height %d; %d of the leader's transactions were left; changes of the leader: %v",
 		took, f.cfg.State().Tip.Height, len(own), w.nodes[followers[0]].ReplicaStatus().BFT.Changes)
-	if took > 10*time.Second {
-		t.Errorf("the leader has postponed its removal for %v with a backlog of %d transactions", took, backlog)
+	if f.cfg.State().Rules().Number == 0 {
+		t.Errorf("the leader has prevented its removal with a backlog of %d transactions", backlog)
 	}
+	testkit.AtMost(t, "time until the leader is removed", took, 10*time.Second)
 }
 
 // All orderers are correct, and the load is far below the capacity. A transaction that is larger than block_preferred_bytes is submitted to the

@@ -14,6 +14,7 @@ import (
 	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/files/diskwatch"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
@@ -43,7 +44,8 @@ func TestSoakBFTLearnsSlowDisks(t *testing.T) {
 				load(time.Minute)
 				blocks, possible := load(time.Minute), int(time.Minute/(3*write))
 				t.Logf("%d of %d possible blocks; the changes are %v", blocks, possible, w.nodes[0].ReplicaStatus().BFT.Changes)
-				if blocks*100 < possible*80 || blocks > possible+1 {
+				testkit.AtLeast(t, "share of the possible blocks", float64(blocks)/float64(possible), 0.8)
+				if blocks == 0 || blocks > possible+1 {
 					t.Errorf("the second minute has %d blocks, and %d are possible", blocks, possible)
 				}
 				diskwatch.Hook.Store(nil)
@@ -67,7 +69,7 @@ func TestLargeBFTReplacesKilledLeadersQuickly(t *testing.T) {
 	})
 }
 
-// killLeader cuts the leader off without a hand-over, and requires that the next transaction is committed within 1.5 s.
+// killLeader cuts the leader off without a hand-over, and waits until the next transaction is committed.
 func (w *testNetwork) killLeader() {
 	w.t.Helper()
 	leader := w.producer()
@@ -81,15 +83,7 @@ func (w *testNetwork) killLeader() {
 }
 
 // The links need about 40 s for the transactions, which is many times the first time-out.
-//
-// Whole nodes do not repeat, and in a rare run the orderers take much longer. So every run has to finish, and
-// scripts/soak.sh --orderers also bounds the time.
 func TestSoakBFTOnSlowLinks(t *testing.T) {
-	limit := 10 * time.Minute
-	if os.Getenv("GRAPEVINE_SOAK") != "" {
-		limit = 90 * time.Second
-	}
-
 	synctest.Test(t, func(t *testing.T) {
 		o, _ := bftOrderers()
 		w := newNetworkOnLinks(t, 4, 1_000_000, o, func(int, *node.Config) {})
@@ -102,7 +96,7 @@ func TestSoakBFTOnSlowLinks(t *testing.T) {
 		var clients sync.WaitGroup
 		for i, n := range w.nodes {
 			clients.Go(func() {
-				for k := i; k < len(txs) && time.Since(begin) < limit; {
+				for k := i; k < len(txs) && time.Since(begin) < testkit.Deadline; {
 					if v, err := n.Submit(t.Context(), txs[k:k+1]); err == nil && v[0].Err == nil {
 						k += len(w.nodes)
 					} else {
@@ -112,11 +106,13 @@ func TestSoakBFTOnSlowLinks(t *testing.T) {
 			})
 		}
 		defer clients.Wait()
-		took := w.waitFor(limit, "a quorum has all transactions in its ledgers", func() bool {
+		took := w.waitFor(90*time.Second, "a quorum has all transactions in its ledgers", func() bool {
 			time.Sleep(time.Second)
 			complete := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node.Node) bool { return committedTxs(t, n) <= len(txs) })
 			return len(complete) >= 3
 		})
+		testkit.MedianAtMost(t, "time of the burst", took, 50*time.Second)
+
 		// An orderer whose connections get less than their share of the links falls behind, and then fetches whole blocks too.
 		w.waitFor(10*time.Minute, "all ledgers have them", func() bool { time.Sleep(time.Second); return w.committedEverywhere(txs) })
 		t.Logf("committed after %v, and everywhere after %v", took.Round(time.Second), time.Since(begin).Round(time.Second))
@@ -156,9 +152,7 @@ func TestSoakBFTKeepsItsBlockSizeOnSlowDisks(t *testing.T) {
 		l.run(10*time.Second, 100*time.Millisecond, 60_000)
 		r := l.run(10*time.Second, 100*time.Millisecond, 60_000)
 		t.Logf("%d kB/s in blocks of %d kB; the median delay is %v", r.bytes/10_000, r.bytes/1000/max(r.blocks, 1), r.median)
-		if r.bytes < 5_000_000 {
-			t.Error("the chain carries less than 500 kB/s")
-		}
+		testkit.AtLeast(t, "committed kB/s", r.bytes/10_000, 500)
 	})
 }
 
@@ -170,9 +164,7 @@ func TestSoakBFTLearnsSlowLedgers(t *testing.T) {
 		r := l.run(30*time.Second, 250*time.Millisecond, 100)
 		changes := l.w.leaderChanges(l.at) - before
 		t.Logf("%d changes of the leader in %d blocks", changes, r.blocks)
-		if changes > 1 {
-			t.Error("correct leaders are still replaced")
-		}
+		testkit.AtMost(t, "correct leaders that are replaced", changes, 1)
 	})
 }
 
@@ -231,9 +223,7 @@ func TestSoakLatencyOfSeveralOrderers(t *testing.T) {
 		solo, several := latencies(t, 1, warm), latencies(t, 4, warm)
 		t.Logf("1 MiB %s: median %v with one orderer, %v with four; all: %v and %v", name, solo[1], several[1], solo, several)
 		const scatter = 50 * time.Millisecond // of the time until a body has arrived
-		if more := several[1] - solo[1]; more > 2*100*time.Millisecond+scatter {
-			t.Errorf("1 MiB %s takes %v longer with four orderers, want at most two round trips", name, more)
-		}
+		testkit.AtMost(t, "extra time of four orderers, "+name, several[1]-solo[1], 2*100*time.Millisecond+scatter)
 	}
 }
 
@@ -282,7 +272,9 @@ func TestLargeBFTSealsAsSoonAsRaft(t *testing.T) {
 	bftFirst, bftLast := sealDelays(t, "bft")
 	raftFirst, raftLast := sealDelays(t, "raft")
 	t.Logf("one-way delays until the first and the last node have the sealed block: BFT %d and %d, Raft %d and %d", bftFirst, bftLast, raftFirst, raftLast)
-	if bftFirst == 0 || bftFirst > raftFirst || bftLast > raftLast {
-		t.Error("BFT takes longer than Raft, or was not measured")
+	if bftFirst == 0 {
+		t.Error("BFT was not measured")
 	}
+	testkit.AtMost(t, "delays more than Raft to the first node", bftFirst-raftFirst, 0)
+	testkit.AtMost(t, "delays more than Raft to the last node", bftLast-raftLast, 0)
 }

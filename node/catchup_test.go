@@ -34,10 +34,7 @@ func TestLargeNewcomerPassesChangesOfTheRules(t *testing.T) {
 		w.stopNode(2)
 		newcomer := 2
 		w.restart(newcomer, func(c *node.Config) { c.Memory = ledger.NewMemory() })
-		took := w.waitFor(time.Minute, "the newcomer has the chain", func() bool { return w.nodes[newcomer].Tip().Height == r.height })
-		if t.Logf("it took %v", took); took > 5*time.Second {
-			t.Errorf("it took %v to pass 40 changes, want at most 5 s", took)
-		}
+		w.waitFor(5*time.Second, "the newcomer has the chain", func() bool { return w.nodes[newcomer].Tip().Height == r.height })
 	})
 }
 

@@ -39,8 +39,9 @@ func TestNodeEndsWhenDiskFails(t *testing.T) {
 		begun := time.Now()
 		w.submit(0, w.tx("after"))
 		err := <-w.processes[0].Ended
-		if took := time.Since(begun); err == nil || !strings.Contains(err.Error(), "no such file") || took > 15*time.Second {
-			t.Errorf("the node ended after %v with %v; want the missing directory, within 15 s", took, err)
+		testkit.AtMost(t, "time until the node ends", time.Since(begun), 15*time.Second)
+		if err == nil || !strings.Contains(err.Error(), "no such file") {
+			t.Errorf("the node ended with %v, want the missing directory", err)
 		}
 		logged := log.String()
 		first, retries, end := strings.Index(logged, "node fails, and ends"), strings.Index(logged, "retrying"), strings.Index(logged, "node stopped")

@@ -13,6 +13,7 @@ import (
 	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/test/simlinks"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
@@ -136,9 +137,8 @@ func onlyDialOut(t *testing.T, admission string, seenFromInside float64) {
 				t.Errorf("node %d sees %v live members, and reports %q", i, alive, n.DegradedReason())
 			}
 		}
-		if p99 := w.p99(2*nodes, 50*time.Millisecond); p99 > 300*time.Millisecond {
-			t.Errorf("a transaction takes %v, want at most three round trips", p99)
-		}
+		const threeRoundTrips = 300 * time.Millisecond
+		testkit.AtMost(t, "p99 of transactions", w.p99(2*nodes, 50*time.Millisecond), threeRoundTrips)
 		w.stopNode(1)
 		w.restart(1, func(*node.Config) {})
 		w.waitFor(time.Minute, "the members have dialled the restarted peer", connected)

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -66,7 +65,7 @@ func withScriptedOrderer(t *testing.T, place int, log *slog.Logger) (w *testNetw
 	o, order := bftOrderers()
 	f = &scriptedOrderer{index: order[place]}
 	w = newNetworkConfigured(t, 5, o, func(i int, c *node.Config) {
-		if c.Logger = cmp.Or(log, c.Logger); i == f.index {
+		if c.Logger = log; i == f.index {
 			c.NewConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) { f.cfg = cfg; return f, nil }
 		}
 	})

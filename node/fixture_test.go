@@ -2,10 +2,10 @@ package node_test
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -20,6 +20,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/hooks/intercept"
 	"grapevine/internal/test/simlinks"
+	"grapevine/internal/test/testkit"
 	"grapevine/mempool"
 	"grapevine/node"
 )
@@ -98,7 +99,7 @@ func openNodes(t *testing.T, n, bitsPerSecond int, change func(i int, c *node.Co
 	for i := range n {
 		c := w.linkConfig(i)
 		c.Genesis, c.Key, c.Seed = g, keys[i], uint64(i+1)
-		c.Logger, c.Registry = logger(t, i), prometheus.NewRegistry()
+		c.Registry = prometheus.NewRegistry()
 		w.registries = append(w.registries, c.Registry)
 		if i > 0 {
 			c.Bootstrap = w.nodes[0].Addrs()
@@ -129,10 +130,17 @@ func (w *testNetwork) linkConfig(i int) (c node.Config) {
 	return c
 }
 
-// open creates node i as configured.
+// open creates node i as configured. A test that fails prints its log.
 func (w *testNetwork) open(i int) *node.Node {
 	w.t.Helper()
-	nd, err := node.New(w.configs[i])
+	c := w.configs[i]
+	handlers := []slog.Handler{testkit.Logger(w.t, fmt.Sprint("node ", i)).Handler()}
+	if c.Logger != nil {
+		handlers = append(handlers, c.Logger.Handler())
+	}
+	c.Logger = slog.New(slog.NewMultiHandler(handlers...))
+
+	nd, err := node.New(c)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -165,25 +173,12 @@ func (w *testNetwork) restart(i int, change func(c *node.Config)) {
 	w.run(i)
 }
 
-// logger returns a logger if GRAPEVINE_TEST_LOG is set.
-func logger(_ *testing.T, i int) *slog.Logger {
-	if os.Getenv("GRAPEVINE_TEST_LOG") == "" {
-		return nil
-	}
-	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", i)
-}
-
-// waitFor waits in virtual time for a condition, and returns how long that took.
+// waitFor is testkit.Wait, and records the time that it returns as a figure. So most is no deadline: only the campaign enforces it.
 func (w *testNetwork) waitFor(most time.Duration, what string, ok func() bool) time.Duration {
 	w.t.Helper()
-	start := time.Now()
-	for !ok() {
-		if time.Since(start) > most {
-			w.t.Fatalf("not within %v: %s", most, what)
-		}
-		time.Sleep(5 * time.Millisecond) // virtual: a step of the bubble's clock
-	}
-	return time.Since(start)
+	took := testkit.Wait(w.t, what, ok)
+	testkit.AtMost(w.t, "time until "+what, took, most)
+	return took
 }
 
 // stop stops all nodes and the simulated network.

@@ -19,6 +19,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/api/access"
 	"grapevine/internal/hooks/ledgerhook"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/node"
 )
@@ -160,9 +161,8 @@ func TestNodeStopsSoonThoughNoBlockComes(t *testing.T) {
 		w.stopNode(0)
 		w.submit(2, w.tx("waits for the orderer"))
 		begun := time.Now()
-		if w.stopNode(2); time.Since(begun) >= time.Second {
-			t.Errorf("the node stops after %v", time.Since(begun))
-		}
+		w.stopNode(2)
+		testkit.AtMost(t, "time to stop", time.Since(begun), 999*time.Millisecond)
 	})
 }
 
@@ -183,9 +183,8 @@ func TestLargeLastOrdererStopsAtOnce(t *testing.T) {
 		leader := w.producer()
 		w.stopNode(1 - leader)
 		begun := time.Now()
-		if w.stopNode(leader); time.Since(begun) > 200*time.Millisecond {
-			t.Errorf("the leader stops after %v", time.Since(begun))
-		}
+		w.stopNode(leader)
+		testkit.AtMost(t, "time to stop", time.Since(begun), 200*time.Millisecond)
 	})
 }
 
@@ -201,8 +200,6 @@ func TestNodeStopsThoughOnBlockIsBehind(t *testing.T) {
 		}
 		begun := time.Now()
 		w.stopNode(0)
-		if took := time.Since(begun); took > 2*time.Second {
-			t.Errorf("the node has stopped after %v", took)
-		}
+		testkit.AtMost(t, "time to stop", time.Since(begun), 2*time.Second)
 	})
 }

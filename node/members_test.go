@@ -17,6 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"
@@ -60,7 +61,7 @@ func (w *testNetwork) joinWith(change func(*node.Config), bootstrap ...int) int 
 	i := len(w.nodes)
 	c := w.linkConfig(i)
 	c.Genesis, c.Key, c.Seed, c.Dir = w.genesis, nodeKey(i), uint64(i+1), w.t.TempDir()
-	c.Logger, c.Registry = logger(w.t, i), prometheus.NewRegistry()
+	c.Registry = prometheus.NewRegistry()
 	for _, b := range bootstrap {
 		c.Bootstrap = append(c.Bootstrap, w.nodes[b].Addrs()...)
 	}
@@ -338,7 +339,7 @@ func (w *testNetwork) newLiarWithBase(key sig.Key, base uint64, bootstrap ...int
 	state := chain.AtGenesis(w.genesis)
 	config := p2p.Config{
 		Key: key, Network: p2p.Network{ID: w.genesis.ID(), State: func() *chain.State { return state }},
-		Listen: c.Listen, SourceIP: c.SourceIP, ListenPacket: c.ListenPacket, Logger: logger(w.t, 50),
+		Listen: c.Listen, SourceIP: c.SourceIP, ListenPacket: c.ListenPacket, Logger: testkit.Logger(w.t, "the stranger"),
 		Status: func() (uint64, uint64) { return 1e6, base },
 	}
 	for _, b := range bootstrap {

@@ -11,6 +11,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/dissemination/fresh"
 	"grapevine/internal/test/simlinks"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
@@ -67,7 +68,7 @@ func TestLateJoinerCatchesUp(t *testing.T) {
 			w.waitFor(5*time.Second, "node 1 has the block", func() bool { return w.nodes[1].Tip().Height >= h })
 		}
 		c := w.linkConfig(7)
-		c.Genesis, c.Key, c.Seed, c.Bootstrap, c.Logger = w.genesis, sig.NewKey([32]byte{1, 7}), 7, w.nodes[1].Addrs(), logger(t, 2)
+		c.Genesis, c.Key, c.Seed, c.Bootstrap, c.Logger = w.genesis, sig.NewKey([32]byte{1, 7}), 7, w.nodes[1].Addrs(), testkit.Logger(t, "node 2")
 		late, err := node.New(c)
 		if err != nil {
 			t.Fatal(err)

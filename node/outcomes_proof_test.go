@@ -204,9 +204,7 @@ func TestLargeFaultySignerNeitherDelaysNorFalsifiesProofs(t *testing.T) {
 				for i := 1; i < 5; i++ {
 					w.wantProof(i, tx)
 				}
-				if took := time.Since(begun); took > time.Second {
-					t.Errorf("four proofs take %v", took)
-				}
+				testkit.AtMost(t, "time of four proofs", time.Since(begun), time.Second)
 
 				w.reconfigure(1, withoutApplication)
 				w.awaitAllNeighbours(1)

@@ -14,6 +14,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
@@ -168,9 +169,7 @@ func cutLeadersOff(t *testing.T, times int) {
 			w.partition.Store(nil)
 			took := w.waitFor(10*time.Second, "all nodes have committed every transaction", func() bool { return w.committedEverywhere(all) })
 			t.Logf("without node %d, the longest time between two blocks was %v; it had all blocks %v after its return", leader, longest, took)
-			if longest > 4*time.Second {
-				t.Errorf("there was no block for %v", longest)
-			}
+			testkit.AtMost(t, "longest time without a block", longest, 4*time.Second)
 		}
 	})
 }

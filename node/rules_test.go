@@ -378,9 +378,8 @@ func TestLargeReplacedOrderer(t *testing.T) {
 			t.Helper()
 			key := func(i int) block.PublicKey { return w.configs[i].Key.Public() }
 			commit(w.change(number, chain.Step{Action: chain.AddOrderer, Key: key(to)}, chain.Step{Action: chain.RemoveOrderer, Key: key(from)}))
-			if took := commit(w.tx(fmt.Sprint("after change ", number))); took > time.Second {
-				t.Errorf("the first block of node %d took %v, want at most 1 s", to, took)
-			}
+			took := commit(w.tx(fmt.Sprint("after change ", number)))
+			testkit.AtMost(t, "time until the new orderer's first block", took, time.Second)
 			if b, err := w.nodes[3].Block(w.nodes[3].Tip().Height); err != nil || b.Producer != key(to) {
 				t.Errorf("the block after the change is by %v, want node %d: %v", b.Producer, to, err)
 			}

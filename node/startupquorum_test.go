@@ -43,14 +43,15 @@ func TestOrdererWithoutKnownPeersSignsAlone(t *testing.T) {
 		commit()
 		w.stopNode(0)
 		w.restart(0, func(c *node.Config) { c.Alone = false })
-		if took := commit(); took < 25*time.Second || took > 35*time.Second {
+		took := commit()
+		if took < 25*time.Second {
 			t.Errorf("the orderer signed after %v, want half a minute", took)
 		}
+		testkit.AtMost(t, "time until the orderer signs", took, 35*time.Second)
+
 		w.stopNode(0)
 		w.restart(0, func(*node.Config) {})
-		if took := commit(); took > 5*time.Second {
-			t.Errorf("after the next start the orderer signed after %v, want at once", took)
-		}
+		testkit.AtMost(t, "time until it signs after the next start", commit(), 5*time.Second)
 	})
 }
 
@@ -191,7 +192,7 @@ func TestLargeOrdererQuorumInLargePermissionedNetwork(t *testing.T) {
 		for i := range peers {
 			c := w.linkConfig(i)
 			c.Genesis, c.Key, c.Seed, c.Neighbours = g, keys[i], uint64(i+1), neighbours
-			c.Logger, c.Registry = logger(t, i), prometheus.NewRegistry()
+			c.Registry = prometheus.NewRegistry()
 			if i == 0 {
 				home(t, &c)
 			} else {

@@ -136,10 +136,8 @@ func TestLargePoolsReconcileQuicklyAfterOutage(t *testing.T) {
 		time.Sleep(20 * time.Second) // until all other nodes have the transactions
 		w.restart(0, func(*node.Config) {})
 		w.waitFor(time.Minute, "the orderer has a neighbour", func() bool { return len(w.nodes[0].Neighbours()) > 0 })
-		took := w.waitFor(2*time.Minute, "all nodes have committed all transactions", func() bool { return w.committedEverywhere(txs) })
-		if t.Logf("committing 7 MiB took %v", took); took > 3500*time.Millisecond {
-			t.Errorf("committing 7 MiB took %v", took)
-		}
+		took := w.waitFor(3500*time.Millisecond, "all nodes have committed all transactions", func() bool { return w.committedEverywhere(txs) })
+		testkit.MedianAtMost(t, "time to commit 7 MiB", took, 2500*time.Millisecond)
 	})
 }
 
@@ -201,14 +199,11 @@ func TestTxsSubmittedSoonAfterStartAreGossiped(t *testing.T) {
 				before, _ := w.nodes[0].Pending()
 				w.submit(restarted, w.tx("acknowledged"))
 				w.waitFor(time.Minute, "the node has both neighbours", func() bool { return len(w.nodes[restarted].Neighbours()) == 2 })
-				late := w.waitFor(time.Minute, "all nodes have the transaction", func() bool {
+				w.waitFor(500*time.Millisecond, "all nodes have the transaction", func() bool {
 					one, _ := w.nodes[0].Pending()
 					other, _ := w.nodes[3-restarted].Pending()
 					return min(one, other) > before
 				})
-				if late > 500*time.Millisecond {
-					t.Errorf("a transaction submitted %v after the start reached all nodes only after %v", after, late)
-				}
 			}
 		}
 	})

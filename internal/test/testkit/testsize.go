@@ -2,12 +2,16 @@ package testkit
 
 import (
 	"flag"
+	"os"
 	"testing"
+	"time"
 )
 
 // Run runs the tests of a package, and returns the exit code. It leaves out the tests named TestSoak… unless -run is
 // given, so that plain go test ends within its default time-out. With -short it leaves out those and the tests named
 // TestLarge…. The TestMain of every package that has such tests must call it.
+//
+// If GRAPEVINE_FIGURES is set, Run also enforces the bounds of figures, over all the runs that -count asks for.
 func Run(m *testing.M) int {
 	flag.Parse()
 	switch {
@@ -16,7 +20,19 @@ func Run(m *testing.M) int {
 	case flag.Lookup("test.run").Value.String() == "":
 		alsoSkip("^TestSoak[A-Z]")
 	}
-	return m.Run()
+
+	if timeout := flag.Lookup("test.timeout").Value.(flag.Getter).Get().(time.Duration); timeout > 0 {
+		endOfWaits = time.Now().Add(timeout - timeout/20)
+	}
+	if os.Getenv("GRAPEVINE_FIGURES") != "" {
+		campaign = &figures{byName: map[string]*figure{}}
+	}
+
+	code := m.Run()
+	if campaign != nil && !campaign.report(os.Stdout) {
+		return 1
+	}
+	return code
 }
 
 // alsoSkip adds a pattern to the flag -skip.

@@ -24,7 +24,11 @@ func TestLargeReleasedFormatsOpenAndContinue(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(clitest.Releases, "5-e2f535d", "network.tar.gz"), dir)
 	path := func(name string) string { return filepath.Join(dir, "home-e2f535d", name) }
+	releasedFormatsContinue(t, path)
+}
 
+// releasedFormatsContinue checks what the archives of all releases since 0.5.0 have in common.
+func releasedFormatsContinue(t *testing.T, path func(string) string) {
 	releasedNetworksContinue(t, path, "secured")
 	for name, test := range map[string]func(*testing.T, func(string) string){
 		"files of ABCI": releasedABCIFilesOpen,
@@ -61,7 +65,7 @@ type recordedApp struct {
 }
 
 // startRecordedApp starts the application with the state in a directory.
-func startRecordedApp(t *testing.T, path func(string) string, stateDir string) *recordedApp {
+func startRecordedApp(t *testing.T, path func(string) string, stateDir string, args ...string) *recordedApp {
 	t.Helper()
 	python := interpreter(t, "-c", "import sys; assert sys.version_info >= (3, 9)", "/usr/bin/python3", "python3")
 	hostPort, _ := loopback(t)
@@ -70,7 +74,8 @@ func startRecordedApp(t *testing.T, path func(string) string, stateDir string) *
 	}
 
 	app := &recordedApp{address: "tcp://" + hostPort}
-	app.start(t, python, path("abci-app.py"), app.address, path(stateDir))
+	command := []string{python, path("abci-app.py"), app.address, path(stateDir)}
+	app.start(t, append(command, args...)...)
 	t.Cleanup(app.kill)
 	return app
 }
@@ -105,14 +110,26 @@ func (n *runningNode) awaitProblem(t *testing.T, text string) {
 	})
 }
 
+// recordedTip is the last block of a recorded chain.
+type recordedTip struct {
+	Height  uint64
+	AppHash string `json:"app_hash"`
+}
+
+func readTip(t *testing.T, file string) (tip recordedTip) {
+	testkit.NoError(t, json.Unmarshal([]byte(clitest.Read(t, file)), &tip))
+	return tip
+}
+
 func releasedABCIFilesOpen(t *testing.T, path func(string) string) {
+	tip := readTip(t, path("abci-tip.json"))
 	genesis := path("abci/peer-0/" + genesisFile)
-	wantHeight(t, 11, path("archive-abci"), "--genesis", genesis)
+	wantHeight(t, tip.Height, path("archive-abci"), "--genesis", genesis)
 	peer(t, "proof", "verify", path("proof-abci.pem"), "--genesis", genesis).Want(t, cli.ExitOK)
 
 	home := path("restored-abci")
 	peer(t, "restore", path("backup-abci"), "--home", home).Want(t, cli.ExitOK)
-	wantHeight(t, 10, "--home", home)
+	wantHeight(t, tip.Height-1, "--home", home)
 	for _, name := range []string{"app-genesis.json", "gateway.key"} {
 		if clitest.Read(t, home, name) != clitest.Read(t, path("abci/peer-1"), name) {
 			t.Errorf("the restored home has another %s", name)
@@ -134,16 +151,12 @@ func releasedABCIContinues(t *testing.T, path func(string) string) {
 	}, 0, 1, 2, 3, 4)
 
 	// At another address, the peer cannot tell whether this is the process that got the interrupted block.
-	nodes[2].awaitProblem(t, "it may hold block 11")
+	tip := readTip(t, path("abci-tip.json"))
+	nodes[2].awaitProblem(t, fmt.Sprint("it may hold block ", tip.Height))
 	apps[2].kill()
 	nodes[2].awaitProblem(t, "connection refused")
 	apps[2].start(t, apps[2].cmd.Args...)
 
-	var tip struct {
-		Height  uint64
-		AppHash string `json:"app_hash"`
-	}
-	testkit.NoError(t, json.Unmarshal([]byte(clitest.Read(t, path("abci-tip.json"))), &tip))
 	for i, n := range nodes {
 		if hash := n.appHashAt(t, tip.Height); hash != tip.AppHash {
 			t.Errorf("peer %d has the hash %s, want %s", i, hash, tip.AppHash)

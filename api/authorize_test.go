@@ -19,6 +19,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/internal/api/access"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testkit"
 )
 
 const getStatus = "GET /v1/status"
@@ -239,7 +240,7 @@ func TestClientCertificates(t *testing.T) {
 		}
 	}
 	copyFile(t, w.path("other.crt"), w.path(homefile.ClientCA))
-	eventually(t, "a removed certificate is refused for good on its old connection", func() bool {
+	testkit.Wait(t, "a removed certificate is refused for good on its old connection", func() bool {
 		_, err := admin.Status(t.Context())
 		if err == nil {
 			t.Fatal("a removed certificate is accepted")
@@ -284,13 +285,13 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "requests", func() bool { return requests.Load() > 20 })
+	testkit.Wait(t, "requests", func() bool { return requests.Load() > 20 })
 	copyFile(t, w.path("next.crt"), w.path(homefile.TLSCert))
-	eventually(t, "the server has seen the mismatch", func() bool { return strings.Contains(w.log.String(), "private key does not match") })
+	testkit.Wait(t, "the server has seen the mismatch", func() bool { return strings.Contains(w.log.String(), "private key does not match") })
 	before := requests.Load()
-	eventually(t, "requests during the mismatch", func() bool { return requests.Load() > before+50 })
+	testkit.Wait(t, "requests during the mismatch", func() bool { return requests.Load() > before+50 })
 	copyFile(t, w.path("next.key"), w.path(homefile.TLSKey))
-	eventually(t, "the new certificate", func() bool { return withNext.Load() > 20 })
+	testkit.Wait(t, "the new certificate", func() bool { return withNext.Load() > 20 })
 }
 
 func TestListenRefusesAnInvalidCertificate(t *testing.T) {

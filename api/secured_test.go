@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"grapevine/internal/api/access"
 	"grapevine/internal/files/homefile"
@@ -127,16 +126,6 @@ func (w *securedWorld) dialWith(c Credentials) *Client {
 func (w *securedWorld) restart() {
 	w.stop()
 	w.run()
-}
-
-// eventually waits for a condition. The time limit only turns a hang into a failure.
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within a minute", what)
-		}
-	}
 }
 
 func copyFile(t testing.TB, from, to string) {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // laboratory is a set of Debian machines with systemd and SSH, each in a network namespace.
@@ -37,7 +39,7 @@ func bootLaboratory(t *testing.T, machines int) *laboratory {
 	}
 	must(t, os.WriteFile(l.dir+"/known_hosts", []byte(known), 0o600))
 	for _, h := range l.hosts {
-		until(t, h.name+" answers by SSH", func() error {
+		testkit.WaitNoError(t, h.name+" answers by SSH", func() error {
 			_, err := l.ssh(h, "true")
 			return err
 		})

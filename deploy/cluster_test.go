@@ -11,6 +11,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"grapevine/internal/test/testkit"
 )
 
 // cluster is a control plane without nodes: etcd, the API server, and the controllers of StatefulSets and disruption budgets.
@@ -40,7 +42,7 @@ func startCluster(t *testing.T) *cluster {
 	trusted := x509.NewCertPool()
 	trusted.AppendCertsFromPEM([]byte(read(t, certificate)))
 	c := &cluster{client: &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}}}
-	until(t, "the API server is ready", func() error {
+	testkit.WaitNoError(t, "the API server is ready", func() error {
 		_, err := c.try("GET", "/readyz", "")
 		return err
 	})

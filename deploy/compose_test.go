@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"grapevine/internal/test/testkit"
 )
 
 // service is a service as docker compose config prints it.
@@ -80,7 +82,7 @@ func (p *project) up(t *testing.T) (peers []*process, addrs []string) {
 		peers, addrs = append(peers, p.container(t, name).start(t, p.services[name].Command...)), append(addrs, p.hosts[name].api())
 	}
 	for _, name := range names {
-		until(t, name+" is healthy", func() error {
+		testkit.WaitNoError(t, name+" is healthy", func() error {
 			_, err := try(p.container(t, name).command(p.services[name].Healthcheck.Test[1:]...))
 			return err
 		})
@@ -147,7 +149,7 @@ func checkMonitoring(t *testing.T, prometheus string) {
 	}
 	for _, panel := range decode[board](t, read(t, chart+"/monitoring/dashboard.json")).Panels {
 		for _, target := range panel.Targets {
-			until(t, "the panel "+panel.Title+" has data", func() error {
+			testkit.WaitNoError(t, "the panel "+panel.Title+" has data", func() error {
 				answer, err := get(prometheus + "/api/v1/query?query=" + url.QueryEscape(variables.Replace(target.Expr)))
 				if err == nil && (strings.Contains(answer, `"result":[]`) || strings.Contains(answer, "NaN")) {
 					err = errors.New(answer)
@@ -156,7 +158,7 @@ func checkMonitoring(t *testing.T, prometheus string) {
 			})
 		}
 	}
-	until(t, "all alerts are evaluated and silent", func() error {
+	testkit.WaitNoError(t, "all alerts are evaluated and silent", func() error {
 		answer, err := get(prometheus + "/api/v1/rules")
 		rules := strings.Count(answer, `"type":"alerting"`)
 		if err == nil && (rules == 0 || strings.Count(answer, `"health":"ok"`) != rules || strings.Contains(answer, `"state":"firing"`)) {

@@ -10,13 +10,12 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"grapevine/internal/test/testkit"
 )
 
 // hang is how long tests wait for what must happen.
-const hang = 3 * time.Minute
+const hang = testkit.Deadline
 
 // prepared returns the directory in which test.sh has put what the tests need. Without test.sh it skips the test.
 func prepared(t *testing.T) string {
@@ -74,20 +73,6 @@ func read(t *testing.T, path string) string {
 	text, err := os.ReadFile(path)
 	must(t, err)
 	return string(text)
-}
-
-// until polls a condition of other processes, which returns nil when it holds.
-func until(t *testing.T, what string, condition func() error) {
-	t.Helper()
-	for begun := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		err := condition()
-		if err == nil {
-			return
-		}
-		if time.Since(begun) > hang {
-			t.Fatalf("waited %v until %s: %v", hang, what, err)
-		}
-	}
 }
 
 // serve runs a server until the test ends. If the test has failed, it logs the end of the server's output.

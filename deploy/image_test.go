@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 func TestImageHasOneStaticProgram(t *testing.T) {
@@ -43,7 +45,7 @@ func TestImageRunsAPeer(t *testing.T) {
 		t.Error("the health check passes without a peer")
 	}
 	p := c.start(t)
-	until(t, "the health check passes", health)
+	testkit.WaitNoError(t, "the health check passes", health)
 	checkConfined(t, p)
 	if out := c.run(t, "tx", "submit", "hello, world", "--wait"); !strings.Contains(out, "block 1") {
 		t.Errorf("the transaction is in no block: %s", out)

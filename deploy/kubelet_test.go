@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // pod has the fields of a pod that kubelet uses.
@@ -206,7 +208,7 @@ func (k *kubelet) settle(t *testing.T, replicas int) (stopped []string) {
 		Metadata struct{ Generation int }
 		Status   struct{ ObservedGeneration, Replicas, UpdatedReplicas, AvailableReplicas int }
 	}
-	until(t, "the StatefulSet has rolled out", func() error {
+	testkit.WaitNoError(t, "the StatefulSet has rolled out", func() error {
 		k.sync(t)
 		s := decode[statefulSet](t, k.cluster.call(t, "GET", "/apis/apps/v1/namespaces/default/statefulsets/grapevine", ""))
 		counts := []int{s.Status.Replicas, s.Status.UpdatedReplicas, s.Status.AvailableReplicas, len(k.pods)}

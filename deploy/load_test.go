@@ -14,6 +14,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/ledgers"
 )
 
@@ -75,7 +76,7 @@ func (l *load) count() int {
 func (l *load) await(t *testing.T, more int) {
 	t.Helper()
 	want := l.count() + more
-	until(t, "transactions are acknowledged", func() error {
+	testkit.WaitNoError(t, "transactions are acknowledged", func() error {
 		if got := l.count(); got < want {
 			return fmt.Errorf("%d of %d", got, want)
 		}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // release is an installation of the chart in a cluster, with what its operator has.
@@ -65,7 +67,7 @@ func (r *release) restart(t *testing.T, name string) {
 	t.Helper()
 	old := r.pods[name]
 	r.cluster.call(t, "DELETE", "pods/"+name, "")
-	until(t, name+" is replaced", func() error {
+	testkit.WaitNoError(t, name+" is replaced", func() error {
 		if r.sync(t); r.pods[name] == nil || r.pods[name] == old {
 			return fmt.Errorf("the pod is %+v", r.pods[name])
 		}
@@ -100,14 +102,14 @@ func TestClusterScalesAndUpdates(t *testing.T) {
 	}
 
 	t.Log("evictions, and an orderer that loses its volume")
-	until(t, "an orderer may be evicted", func() error { return r.cluster.evict("grapevine-1") })
+	testkit.WaitNoError(t, "an orderer may be evicted", func() error { return r.cluster.evict("grapevine-1") })
 	delete(r.claims, "home-grapevine-1")
 	if err := r.cluster.evict("grapevine-2"); err == nil || !strings.Contains(err.Error(), "disruption budget") {
 		t.Errorf("the eviction of a second orderer: %v", err)
 	}
 	must(t, r.cluster.evict("grapevine-5"))
 	r.settle(t, 6)
-	until(t, "the next orderer may be evicted", func() error { return r.cluster.evict("grapevine-2") })
+	testkit.WaitNoError(t, "the next orderer may be evicted", func() error { return r.cluster.evict("grapevine-2") })
 	r.settle(t, 6)
 
 	t.Log("scaling down")
@@ -115,7 +117,7 @@ func TestClusterScalesAndUpdates(t *testing.T) {
 	if stopped := r.settle(t, 4); !slices.Equal(slices.Sorted(slices.Values(stopped)), []string{"grapevine-4", "grapevine-5"}) {
 		t.Errorf("scaling down has stopped %q", stopped)
 	}
-	until(t, "the two peers have left", func() error {
+	testkit.WaitNoError(t, "the two peers have left", func() error {
 		if members := r.ask(t, "members", "--output", "json"); strings.Count(members, `"left"`) != 2 {
 			return fmt.Errorf("the members are %s", members)
 		}
@@ -143,7 +145,7 @@ func TestClusterRecovers(t *testing.T) {
 	delete(r.claims, "home-grapevine-1")
 	r.restart(t, "grapevine-1")
 	r.settle(t, 4)
-	until(t, "the new member is alive", func() error {
+	testkit.WaitNoError(t, "the new member is alive", func() error {
 		members := r.ask(t, "members")
 		for line := range strings.Lines(members) {
 			if strings.Contains(line, id[len(id)-8:]) && strings.Contains(line, "alive") {
@@ -161,7 +163,7 @@ func TestClusterRecovers(t *testing.T) {
 		delete(r.claims, "home-"+name)
 		r.cluster.call(t, "DELETE", "pods/"+name, "")
 	}
-	until(t, "both have the chain again", func() error {
+	testkit.WaitNoError(t, "both have the chain again", func() error {
 		r.sync(t)
 		tip := decode[struct{ Height int }](t, r.ask(t, "status", "--output", "json")).Height
 		for _, name := range lost {
@@ -176,7 +178,7 @@ func TestClusterRecovers(t *testing.T) {
 		return nil
 	})
 	r.upgrade(t, quick+",updateStrategy.type=OnDelete,extraArgs={--reset-lock}")
-	until(t, "the controller knows the flag", func() error {
+	testkit.WaitNoError(t, "the controller knows the flag", func() error {
 		if !strings.Contains(r.cluster.call(t, "GET", "/apis/apps/v1/namespaces/default/controllerrevisions", ""), "--reset-lock") {
 			return os.ErrNotExist
 		}

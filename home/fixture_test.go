@@ -67,6 +67,7 @@ type running struct {
 func start(t *testing.T, cfg node.Config) *running {
 	t.Helper()
 	cfg.Alone, cfg.Listen, cfg.Cutter = true, []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, ordering.CutterConfig{MaxTxs: 2, Timeout: time.Hour}
+	cfg.Logger = testkit.Logger(t, "the node")
 	n, err := node.New(cfg)
 	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -99,9 +100,10 @@ func (r *running) grow(t *testing.T, blocks int) {
 	for range blocks {
 		next := r.Tip().Height + 1
 		r.submit(t, 2-int(r.sent%2))
-		for pending := 1; r.Tip().Height < next || pending > 0; pending, _ = r.Pending() {
-			time.Sleep(time.Millisecond) // the node has no signal for both
-		}
+		testkit.Wait(t, "the block is committed, and the pool is empty", func() bool {
+			pending, _ := r.Pending()
+			return r.Tip().Height >= next && pending == 0
+		})
 	}
 	r.submit(t, 1)
 }

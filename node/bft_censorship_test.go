@@ -204,10 +204,11 @@ func wantCommitBesideAFullPool(t *testing.T, poolTxs int, sender sig.Key) {
 			if i == 0 {
 				w.submit(order[1], tx)
 			}
-			if time.Sleep(100 * time.Microsecond); time.Since(begin) > time.Second {
-				t.Fatal("the transaction is left out for a whole time-out")
+			if time.Sleep(100 * time.Microsecond); time.Since(begin) > testkit.Deadline {
+				t.Fatal("the transaction is left out")
 			}
 		}
+		testkit.AtMost(t, "time until the transaction is committed", time.Since(begin), time.Second)
 		if changes := w.nodes[order[1]].ReplicaStatus().BFT.Changes; len(changes) > 0 || w.producer() != leader {
 			t.Errorf("the leader is replaced: %v", changes)
 		}

@@ -17,6 +17,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 	"grapevine/ordering"
 )
@@ -269,8 +270,8 @@ func crashDuringChanges(t *testing.T, r *rand.Rand) {
 			w.down(i, lost...)
 		}
 		during := load.run(4*time.Second, 2*interval, 100)
-		if len(victims) == 1 && during.blocks < 4 {
-			t.Errorf("three orderers have made %d blocks in 4 s", during.blocks)
+		if len(victims) == 1 {
+			testkit.AtLeast(t, "blocks of three orderers in 4 s", during.blocks, 4)
 		}
 		w.partition.Store(nil)
 		for _, i := range victims {

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -300,14 +301,17 @@ func TestLargeNewcomersAreNotReadyWithoutTheChain(t *testing.T) {
 		defer r.stop()
 		first := r.join(0)
 		second := r.join(first, 0)
-		for r.nodes[first].Ready() != nil || r.nodes[second].Ready() != nil {
+		testkit.WaitNoError(t, "both newcomers are ready", func() error {
+			var problems []error
 			for _, i := range []int{first, second} {
-				if err := r.nodes[i].Ready(); err == nil && r.nodes[i].Tip().Height < 30 {
+				err := r.nodes[i].Ready()
+				if err == nil && r.nodes[i].Tip().Height < 30 {
 					t.Fatalf("node %d is ready at height %d", i, r.nodes[i].Tip().Height)
 				}
+				problems = append(problems, err)
 			}
-			time.Sleep(10 * time.Millisecond)
-		}
+			return errors.Join(problems...)
+		})
 	})
 }
 

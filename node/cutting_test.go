@@ -14,6 +14,7 @@ import (
 	"grapevine/internal/api/cause"
 	"grapevine/internal/ordering/gas"
 	"grapevine/internal/test/testapp"
+	"grapevine/internal/test/testkit"
 	"grapevine/internal/text/refusal"
 	"grapevine/node"
 )
@@ -281,7 +282,9 @@ func TestLargeIdleBlocksComeAtTheInterval(t *testing.T) {
 			t.Helper()
 			from := w.nodes[4].Tip().Height
 			time.Sleep(10 * interval) // virtual
-			if got := w.nodes[4].Tip().Height - from; got < least || got > most {
+			got := w.nodes[4].Tip().Height - from
+			testkit.AtLeast(t, "blocks in ten intervals", got, least)
+			if got < min(least, 1) || got > most {
 				t.Errorf("%d blocks in ten intervals, want %d to %d", got, least, most)
 			}
 		}

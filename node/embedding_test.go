@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
@@ -34,6 +36,7 @@ func soloConfig(t *testing.T) Config {
 // startNode runs a node until the test ends or closes it.
 func startNode(t *testing.T, cfg Config) (n *Node, ended <-chan error) {
 	t.Helper()
+	cfg.Logger = cmp.Or(cfg.Logger, testkit.Logger(t, "the node"))
 	n, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -78,13 +81,12 @@ func TestCallersRegistry(t *testing.T) {
 // A node runs only once, and Close ends Run.
 func TestNodeRunsOnce(t *testing.T) {
 	n, ended := startNode(t, soloConfig(t))
-	for n.Ready() != nil {
-		select {
-		case err := <-ended:
-			t.Fatal(err)
-		default:
+	testkit.WaitNoError(t, "the node is ready", func() error {
+		if len(ended) > 0 {
+			t.Fatal(<-ended)
 		}
-	}
+		return n.Ready()
+	})
 	if err := n.Run(t.Context()); !errors.Is(err, ErrAlreadyRun) {
 		t.Errorf("a second Run: %v", err)
 	}

@@ -2,14 +2,27 @@ package node
 
 import (
 	"context"
+	"fmt"
 
 	"grapevine/api"
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/ordering"
 	"grapevine/p2p/wire"
 )
+
+// TestView returns the node's tip and live members.
+func (n *Node) TestView() (testkit.View, error) {
+	view := testkit.View{Self: string(n.ID()), Tip: fmt.Sprint(n.Tip().Height, " ", n.Tip().ID)}
+	for _, m := range n.host.Members() {
+		if m.State == "alive" {
+			view.Members = append(view.Members, string(m.Peer))
+		}
+	}
+	return view, nil
+}
 
 // Ledger returns the node's ledger.
 func (n *Node) Ledger() *ledger.Ledger { return n.ledger }

@@ -159,8 +159,6 @@ func TestSoakLatencyBehindFirewalls(t *testing.T) {
 			})
 		}
 		t.Logf("%d orderers, admission %s, 500 tx/s: p99 %v, and %v with 15 of 30 members behind firewalls", orderers, admission, p99[30], p99[15])
-		if p99[15] > p99[30]*3/2 {
-			t.Error("firewalls raise the p99 by more than half")
-		}
+		testkit.AtMost(t, "factor by which firewalls raise the p99", p99[15].Seconds()/p99[30].Seconds(), 1.5)
 	}
 }

@@ -181,6 +181,12 @@ func (w *testNetwork) waitFor(most time.Duration, what string, ok func() bool) t
 	return took
 }
 
+// awaitAgreement waits until all nodes have the same tip and members.
+func (w *testNetwork) awaitAgreement() {
+	w.t.Helper()
+	testkit.WaitForAgreement(w.t, w.nodes, (*node.Node).TestView)
+}
+
 // stop stops all nodes and the simulated network.
 func (w *testNetwork) stop() {
 	w.t.Helper()

@@ -41,13 +41,11 @@ func TestHealthzAnswersWhileTheLedgerOpens(t *testing.T) {
 	defer client.Close()
 	defer func() { ledgerhook.Open = ledger.Open }()
 	ledgerhook.Open = func(cfg ledger.Config) (*ledger.Ledger, error) {
-		res, err := http.Get("http://" + addr + "/healthz")
-		for end := time.Now().Add(time.Minute); err != nil && time.Now().Before(end); res, err = http.Get("http://" + addr + "/healthz") {
-			time.Sleep(20 * time.Millisecond)
-		}
-		if err != nil {
-			return nil, err
-		}
+		var res *http.Response
+		testkit.WaitNoError(t, "/healthz answers", func() (err error) {
+			res, err = http.Get("http://" + addr + "/healthz")
+			return err
+		})
 		defer res.Body.Close()
 		if body, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK || string(body) != "ok\n" {
 			t.Errorf("/healthz answers %s: %s", res.Status, body)
@@ -102,12 +100,13 @@ func TestSlowStartWithTLS(t *testing.T) {
 	defer func() { ledgerhook.Open = ledger.Open }()
 	ledgerhook.Open = func(cfg ledger.Config) (*ledger.Ledger, error) {
 		for _, c := range []*api.Client{probe, client} {
-			reason, err := c.NotReady(t.Context())
-			for end := time.Now().Add(time.Minute); err != nil && time.Now().Before(end); reason, err = c.NotReady(t.Context()) {
-				time.Sleep(20 * time.Millisecond)
-			}
+			var reason string
+			testkit.WaitNoError(t, "/readyz answers", func() (err error) {
+				reason, err = c.NotReady(t.Context())
+				return err
+			})
 			if !strings.Contains(reason, "opens its ledger") {
-				t.Errorf("/readyz answers %q: %v", reason, err)
+				t.Errorf("/readyz answers %q", reason)
 			}
 		}
 		return ledger.Open(cfg)

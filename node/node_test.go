@@ -98,12 +98,14 @@ func TestPartitionHeals(t *testing.T) {
 			time.Sleep(200 * time.Millisecond)
 		}
 		near, behind := w.nodes[0].Tip().Height, w.nodes[4].Tip().Height
-		if behind != 0 || near < 20 {
-			t.Fatalf("the heights on the two sides are %d and %d, want at least 20, and 0", near, behind)
+		testkit.AtLeast(t, "blocks during the partition", near, 20)
+		if behind != 0 || near == 0 {
+			t.Fatalf("the heights on the two sides are %d and %d, want blocks only on the first", near, behind)
 		}
 		w.partition.Store(nil)
 		took := w.waitFor(5*time.Second, "all peers have the tip", func() bool { return w.committedEverywhere(nil) && w.nodes[4].Tip().Height >= near })
 		t.Logf("%d blocks behind after 20 s; all at the same tip %v after the partition healed", near, took)
 		w.waitFor(10*time.Second, "all nodes have committed every transaction", func() bool { return w.committedEverywhere(all) })
+		w.awaitAgreement()
 	})
 }

@@ -107,16 +107,20 @@ func withFaultyFollower(t *testing.T) (w *testNetwork, f *faulty, term uint64) {
 	return w, f, w.nodes[0].ReplicaStatus().Term
 }
 
-// grows reports whether a node gets another block in time, after a transaction was submitted to it.
-func (w *testNetwork) grows(i int, most time.Duration) bool {
+// awaitGrowth submits a transaction to node i, and waits for the node's next block.
+func (w *testNetwork) awaitGrowth(i int, most time.Duration) {
+	w.t.Helper()
 	height := w.nodes[i].Tip().Height
 	w.submit(i, w.tx("afterwards"))
-	for end := time.Now().Add(most); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if w.nodes[i].Tip().Height > height {
-			return true
-		}
-	}
-	return false
+	w.waitFor(most, "the chain grows", func() bool { return w.nodes[i].Tip().Height > height })
+}
+
+// grows submits a transaction to node i, and reports whether the node gets a block while the test watches.
+func (w *testNetwork) grows(i int, watch time.Duration) bool {
+	height := w.nodes[i].Tip().Height
+	w.submit(i, w.tx("afterwards"))
+	time.Sleep(watch) // virtual
+	return w.nodes[i].Tip().Height > height
 }
 
 // endedWith returns the error with which a node has ended by itself, or nil.
@@ -135,16 +139,12 @@ func TestLargeRaftContinuesWithoutItsFaultyFollower(t *testing.T) {
 		w, _, _ := withFaultyFollower(t)
 		defer w.stop()
 		w.leave(3)
-		if !w.grows(4, 5*time.Second) {
-			t.Error("no block")
-		}
+		w.awaitGrowth(4, 5*time.Second)
 		for i := range 3 {
 			w.stopNode(i)
 			w.restart(i, func(*node.Config) {})
 		}
-		if !w.grows(4, time.Minute) {
-			t.Error("no block after the restarts")
-		}
+		w.awaitGrowth(4, time.Minute)
 	})
 }
 
@@ -173,9 +173,7 @@ func TestLargeSealsWithHeightZeroHaltNobody(t *testing.T) {
 				t.Errorf("node %d: %v", i, err)
 			}
 		}
-		if !w.grows(member, time.Minute) {
-			t.Error("the chain stands still")
-		}
+		w.awaitGrowth(member, time.Minute)
 	})
 }
 
@@ -205,16 +203,12 @@ func TestLargeFollowerCannotSplitTerms(t *testing.T) {
 		f.tell(w.nodes[0].ID(), w.raftMessage(msgHeartbeat, term+2000, 0, 0, 0))
 		time.Sleep(time.Second)
 		w.leave(3)
-		if !w.grows(4, 5*time.Minute) {
-			t.Error("three honest orderers can talk, and make no block in 5 minutes")
-		}
+		w.awaitGrowth(4, 5*time.Minute)
 		for i := range 3 {
 			w.stopNode(i)
 			w.restart(i, func(c *node.Config) { c.ResetLock = true })
 		}
-		if !w.grows(4, 5*time.Minute) {
-			t.Error("nor in 5 minutes after a restart of all, with --reset-lock")
-		}
+		w.awaitGrowth(4, 5*time.Minute)
 		for i := range 3 {
 			t.Logf("node %d: term %d: %v", i, w.nodes[i].ReplicaStatus().Term, w.nodes[i].Ready())
 		}
@@ -241,9 +235,7 @@ func TestLargeFollowerCannotEraseLocks(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		w.leave(3)
-		if !w.grows(4, 5*time.Minute) {
-			t.Error("three honest orderers can talk, and make no block in 5 minutes")
-		}
+		w.awaitGrowth(4, 5*time.Minute)
 		request := &chain.FreezeRequest{Set: w.genesis.ID()}
 		request.Sign(administrator, w.genesis.ID())
 		for i := range 3 {
@@ -297,7 +289,7 @@ func TestLargeOneFaultyOrdererCannotCauseTwoSeals(t *testing.T) {
 			w.stopNode(i)
 			w.restart(i, func(c *node.Config) { c.ResetLock = true })
 		}
-		w.grows(4, 2*time.Minute)
+		w.awaitGrowth(4, 2*time.Minute)
 		y, err := w.nodes[4].Block(x.Height)
 		if err != nil {
 			t.Fatalf("the chain does not continue: %v", err)
@@ -326,9 +318,7 @@ func TestLargeHeadersWithoutBlocksDoNotStopTheChain(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		t.Logf("%d more goroutines after 10 s", runtime.NumGoroutine()-goroutines)
 		w.leave(3)
-		if !w.grows(4, 40*time.Second) {
-			t.Error("three honest orderers can talk, and make no block in 40 s")
-		}
+		w.awaitGrowth(4, 40*time.Second)
 		for name, value := range w.counters() {
 			if value-pulls[name] > 5000 && strings.Contains(name, "pull") {
 				t.Logf("%s: %.0f more", name, value-pulls[name])

@@ -266,7 +266,9 @@ func TestHostsInVirtualTime(t *testing.T) {
 				t.Fatalf("%s has %d neighbours, want 4\n%s", n.ID().Short(), got, n.logs)
 			}
 			for _, p := range n.Neighbours() {
-				if path := n.Path(p); path.Delay < 20*time.Millisecond || path.Delay > 30*time.Millisecond || path.CongestionWindow == 0 {
+				path := n.Path(p)
+				testkit.AtMost(t, "measured delay", path.Delay, 30*time.Millisecond)
+				if path.Delay < 20*time.Millisecond || path.CongestionWindow == 0 {
 					t.Errorf("the path from %s to %s is %+v, want a delay of slightly more than 20 ms, and a congestion window", n.ID().Short(), p.Short(), path)
 				}
 			}

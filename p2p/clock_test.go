@@ -21,6 +21,7 @@ import (
 	libp2ptls "github.com/libp2p/go-libp2p/p2p/security/tls"
 
 	"grapevine/internal/p2p/libp2phost"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -79,7 +80,7 @@ func TestClockBehindIsReported(t *testing.T) {
 	friend := startNode(t, 2, bootstrap(n))
 	awaitMesh(t, friend, 1)
 	awaitMesh(t, n, 1)
-	eventually(t, "nothing that bars it", func() bool { return n.ClockError() == nil })
+	testkit.Wait(t, "nothing that bars it", func() bool { return n.ClockError() == nil })
 }
 
 // The offset of a neighbour's clock is known from its Hello on, and logged if it is large.
@@ -111,7 +112,7 @@ func TestClocksAreCompared(t *testing.T) {
 			}
 		}
 		s.say(st, wire.Keepalive{SenderClock: time.Now().Add(300 * time.Millisecond), ReceiverClock: asked.SenderClock})
-		eventually(t, "a clock that was set", func() bool { return a.ClockOffset(s.id()) > 0 })
+		testkit.Wait(t, "a clock that was set", func() bool { return a.ClockOffset(s.id()) > 0 })
 		if off := a.ClockOffset(s.id()) - 300*time.Millisecond; off.Abs() > 50*time.Millisecond {
 			t.Errorf("the offset of a clock that is 300 ms ahead is wrong by %v", off)
 		}

@@ -3,6 +3,8 @@ package p2p
 import (
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // A host that is configured and used as in release bc0ae02 joins the same network, and gets the same answers.
@@ -19,7 +21,7 @@ func TestNamesOfAnEarlierRelease(t *testing.T) {
 			}
 		}))
 		id := other.ID()
-		eventually(t, "a live member", func() bool { return old.Member(id).State == "alive" && !old.Member(id).LastHeard.IsZero() })
+		testkit.Wait(t, "a live member", func() bool { return old.Member(id).State == "alive" && !old.Member(id).LastHeard.IsZero() })
 		if a := old.Account(id); !a.Known || !a.Named || a.Word != a.LastHeard || a.Ahead != a.ClockOffset || a.Pause != old.Diagnose(id).Interval {
 			t.Errorf("the account is %+v", a)
 		}
@@ -38,7 +40,7 @@ func TestNamesOfAnEarlierRelease(t *testing.T) {
 		if incarnation, err := KeptIncarnation(dir); incarnation == 0 || err != nil {
 			t.Errorf("the incarnation is %d, %v", incarnation, err)
 		}
-		eventually(t, "a saved neighbour", func() bool {
+		testkit.Wait(t, "a saved neighbour", func() bool {
 			time.Sleep(time.Second) // virtual
 			n, _ := KeptNeighbours(dir, g)
 			return n == 1

@@ -20,11 +20,12 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
 // hang is the time-out of tests with real sockets. It is long, so that only a test that hangs fails.
-const hang = 5 * time.Minute
+const hang = testkit.Deadline
 
 func testKey(i int) sig.Key { return sig.NewKey(sha256.Sum256([]byte{byte(i), byte(i >> 8)})) }
 
@@ -229,6 +230,7 @@ func listen(t testing.TB, i int, change func(*Config)) *node {
 		t.Fatal(err)
 	}
 	n.Host = h
+	testkit.PrintOnFailure(t, fmt.Sprint("host ", i), n.logs.String)
 	return n
 }
 
@@ -268,20 +270,10 @@ func bootstrap(nodes ...*node) func(*Config) {
 	}
 }
 
-// eventually polls a condition that has no notification.
-func eventually(t testing.TB, what string, so func() bool) {
-	t.Helper()
-	for begun := time.Now(); !so(); time.Sleep(time.Millisecond) {
-		if time.Since(begun) > hang {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
-
 // awaitMesh waits until a host's topic has a mesh with the given number of peers.
 func awaitMesh(t testing.TB, n *node, peers int) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("a mesh of %d peers", peers), func() bool { return n.topic.tracer.meshSize() >= peers })
+	testkit.Wait(t, fmt.Sprintf("a mesh of %d peers", peers), func() bool { return n.topic.tracer.meshSize() >= peers })
 }
 
 func mustAddrs(t testing.TB, list ...string) []ma.Multiaddr {

@@ -131,9 +131,7 @@ func TestManyInquiriesDelayOnlyTheirSender(t *testing.T) {
 		}
 		began := time.Now()
 		wantPairs(t, hosts[2], "meanwhile", "connected connected connected")
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("the test of another peer has taken %v", took)
-		}
+		testkit.AtMost(t, "time of another peer's inquiry", time.Since(began), time.Second)
 	})
 }
 

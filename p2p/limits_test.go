@@ -47,7 +47,7 @@ func TestEarlyCloseLeaksNoConnection(t *testing.T) {
 // eventuallyFree waits until the resource manager counts no connection.
 func (n *node) eventuallyFree(t *testing.T) {
 	t.Helper()
-	eventually(t, "no connection counts any more", func() bool {
+	testkit.Wait(t, "no connection counts any more", func() bool {
 		conns := 0
 		if err := n.libp2p.Network().ResourceManager().ViewSystem(func(s network.ResourceScope) error {
 			conns = s.Stat().NumConnsInbound

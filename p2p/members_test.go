@@ -299,7 +299,7 @@ func TestRequestsAtTheEndDoNotBlock(t *testing.T) {
 		a := listen(t, 1, p.at(1)).start()
 		time.Sleep(time.Second)
 		a.running.Go(func() {
-			eventually(t, "the end", func() bool { a.table.mu.RLock(); defer a.table.mu.RUnlock(); return a.table.closed })
+			testkit.Wait(t, "the end", func() bool { a.table.mu.RLock(); defer a.table.mu.RUnlock(); return a.table.closed })
 			if a.Members() != nil {
 				t.Error("it knows members")
 			}
@@ -365,10 +365,10 @@ func TestLargeDialledNeighboursAreSavedFirst(t *testing.T) {
 			})).start()
 			t.Cleanup(func() { stranger.stop(t) })
 		}
-		eventually(t, "the inbound neighbours", func() bool { return len(a.Neighbours()) == maxSavedNeighbours })
+		testkit.Wait(t, "the inbound neighbours", func() bool { return len(a.Neighbours()) == maxSavedNeighbours })
 		late.start()
 		t.Cleanup(func() { late.stop(t) })
-		eventually(t, "the bootstrap peer", func() bool { return slices.Contains(a.Neighbours(), late.ID()) })
+		testkit.Wait(t, "the bootstrap peer", func() bool { return slices.Contains(a.Neighbours(), late.ID()) })
 		time.Sleep(saveEvery + time.Second)
 		text, err := os.ReadFile(filepath.Join(dir, NeighboursFile))
 		if err != nil || !strings.Contains(string(text), string(late.ID())) {

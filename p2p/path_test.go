@@ -9,6 +9,7 @@ import (
 	"github.com/marcopolo/simnet"
 	"github.com/quic-go/quic-go"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -50,7 +51,7 @@ func TestRoundTripsAreRecent(t *testing.T) {
 func TestDelayIsKnownOverEveryTransport(t *testing.T) {
 	for _, listen := range []string{"/ip4/127.0.0.1/udp/0/quic-v1", "/ip4/127.0.0.1/tcp/0"} {
 		a, b := pairOf(t, func(c *Config) { c.Listen = []string{listen} }, nil)
-		eventually(t, "both ends know the delay over "+listen, func() bool {
+		testkit.Wait(t, "both ends know the delay over "+listen, func() bool {
 			return a.Path(b.ID()).Delay > 0 && b.Path(a.ID()).Delay > 0
 		})
 	}
@@ -89,7 +90,9 @@ func TestPathFollowsItsDelay(t *testing.T) {
 		w := newWorld(t, p, 2)
 		a, b := w.nodes[0], w.nodes[1].ID()
 		time.Sleep(5 * time.Second)
-		if got := a.Path(b); got.Delay < 20*time.Millisecond || got.Delay > 25*time.Millisecond {
+		got := a.Path(b)
+		testkit.AtMost(t, "measured delay of 20 ms", got.Delay, 25*time.Millisecond)
+		if got.Delay < 20*time.Millisecond {
 			t.Errorf("a path with a delay of 20 ms is %+v", got)
 		}
 		way.Store(int64(100 * time.Millisecond))
@@ -103,7 +106,10 @@ func TestPathFollowsItsDelay(t *testing.T) {
 		if least < 200*time.Millisecond {
 			t.Errorf("before the first call the minimum round trip is %v", least)
 		}
-		if got := a.Path(b); got.Delay < 100*time.Millisecond || got.Delay > 115*time.Millisecond || got.QueueDelay > 30*time.Millisecond {
+		got = a.Path(b)
+		testkit.AtMost(t, "measured delay of 100 ms", got.Delay, 115*time.Millisecond)
+		testkit.AtMost(t, "measured delay in queues", got.QueueDelay, 30*time.Millisecond)
+		if got.Delay < 100*time.Millisecond {
 			t.Errorf("after its delay has grown to 100 ms the path is %+v", got)
 		}
 		for _, n := range w.nodes {

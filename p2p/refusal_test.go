@@ -12,6 +12,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -242,7 +243,7 @@ func TestRefusedPeersConnectionIsClosedWhenItComesUp(t *testing.T) {
 		a.Charge(s.id(), Forged, "a test")
 		a.Charge(s.id(), Forged, "a test")
 		a.awaitSeen(t, seen{"down", s.id(), ""})
-		eventually(t, "no connection", func() bool { return len(s.Network().ConnsToPeer(a.self)) == 0 })
+		testkit.Wait(t, "no connection", func() bool { return len(s.Network().ConnsToPeer(a.self)) == 0 })
 		s.SetStreamHandler(a.protocol(wire.Control), func(network.Stream) {})
 		if err := s.Connect(t.Context(), peer.AddrInfo{ID: a.self, Addrs: a.libp2p.Addrs()}); err != nil {
 			t.Fatal(err)
@@ -263,7 +264,7 @@ func TestLateEventsCreateNoPairing(t *testing.T) {
 	a.table.mu.RUnlock()
 	b.stop(t)
 	a.awaitSeen(t, seen{"down", b.ID(), ""})
-	eventually(t, "no neighbour", func() bool { return len(a.Neighbours()) == 0 })
+	testkit.Wait(t, "no neighbour", func() bool { return len(a.Neighbours()) == 0 })
 	a.post(beginReceived{l})
 	a.post(probeReplyReceived{l, wire.ProbeReply{}})
 	a.post(helloReceived{l, l.peerHello()})

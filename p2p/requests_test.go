@@ -87,9 +87,10 @@ func TestRequestsToOldDeadAndUnknownPeersFailAtOnce(t *testing.T) {
 
 		began := time.Now()
 		for member, want := range map[int]error{2: request.ErrUnsupported, 3: errNoLiveMember, 4: errNoLiveMember} {
-			if err := askEcho(t, r, member); !errors.Is(err, want) || time.Since(began) > time.Second {
-				t.Errorf("member %d: %v after %v, want %v", member, err, time.Since(began), want)
+			if err := askEcho(t, r, member); !errors.Is(err, want) {
+				t.Errorf("member %d: %v, want %v", member, err, want)
 			}
+			testkit.AtMost(t, "time until the requests have failed", time.Since(began), time.Second)
 		}
 		if a.scores.Has(old.ID()) || old.scores.Has(a.ID()) || count(old.history(), "down") > 1 {
 			t.Error("the request to the old peer has caused a penalty or a disconnection")

@@ -155,7 +155,7 @@ func recoversFromSmallerMTU(t *testing.T, pair *narrowPair, senders []int, size 
 	began, msg := time.Now(), strings.Repeat("b", size)
 	isWaiting := func(from int) bool { return !pair.hasArrived(from, wire.Bodies, msg) }
 	var connections [2]int
-	for slices.ContainsFunc(senders, isWaiting) && time.Since(began) < time.Minute {
+	for slices.ContainsFunc(senders, isWaiting) && time.Since(began) < testkit.Deadline {
 		for _, from := range senders {
 			if ups := count(pair.nodes[from].history(), "up"); ups > connections[from] {
 				connections[from] = ups
@@ -168,9 +168,10 @@ func recoversFromSmallerMTU(t *testing.T, pair *narrowPair, senders []int, size 
 	}
 
 	t.Logf("%v, %v connections", time.Since(began), connections)
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("no message of %d bytes arrived for %v", size, took)
+	if slices.ContainsFunc(senders, isWaiting) {
+		t.Errorf("no message of %d bytes arrives", size)
 	}
+	testkit.AtMost(t, "time until the messages arrive", time.Since(began), 10*time.Second)
 }
 
 func TestSlowConnectionIsKept(t *testing.T) {

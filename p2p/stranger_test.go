@@ -14,6 +14,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/internal/p2p/libp2phost"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -178,7 +179,7 @@ func TestStrangerIsDisconnected(t *testing.T) {
 					t.Errorf("it took %v, want %v", took, test.after)
 				}
 				a.await(t, "as many down as up", func(all []seen) bool { return count(all, "up") == count(all, "down") })
-				eventually(t, "no connection", func() bool { return len(a.swarm.ConnsToPeer(s.ID())) == 0 })
+				testkit.Wait(t, "no connection", func() bool { return len(a.swarm.ConnsToPeer(s.ID())) == 0 })
 			})
 		})
 	}

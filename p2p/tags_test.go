@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -80,7 +81,7 @@ func TestLargestTagsFit(t *testing.T) {
 		synctest.Wait()
 		defer a.start().stop(t)
 		defer b.start().stop(t)
-		eventually(t, "all tags arrive", func() bool { return len(b.Tags(a.ID())) == 2*maxTags })
+		testkit.Wait(t, "all tags arrive", func() bool { return len(b.Tags(a.ID())) == 2*maxTags })
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/internal/p2p/upkeep"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -108,7 +109,7 @@ func TestSimultaneousDialsGiveOneConnection(t *testing.T) {
 		b.Send(a.ID(), wire.Blocks, []byte("y"))
 		a.awaitSeen(t, seen{"blocks", b.ID(), "y"})
 		b.awaitSeen(t, seen{"blocks", a.ID(), "x"})
-		eventually(t, "a single connection", func() bool { return len(a.swarm.Conns()) == 1 })
+		testkit.Wait(t, "a single connection", func() bool { return len(a.swarm.Conns()) == 1 })
 		if count(a.history(), "down")+count(b.history(), "down") != 0 {
 			t.Errorf("a neighbour went down; one side:\n%s\nthe other:\n%s", a.logs, b.logs)
 		}
@@ -160,7 +161,7 @@ func TestLargestQueueIsDisconnectedWhenTheBudgetIsSpent(t *testing.T) {
 	l.sendControl(wire.Keepalive{})
 	a.awaitSeen(t, seen{"down", slow.ID(), ""})
 	a.logs.awaitLine(t, "neighbour down", "hold the most")
-	eventually(t, "an empty budget", func() bool { return a.budget.used.Load() == 0 })
+	testkit.Wait(t, "an empty budget", func() bool { return a.budget.used.Load() == 0 })
 	a.Send(fast.ID(), wire.Bodies, []byte("quick"))
 	fast.awaitSeen(t, seen{"bodies", a.ID(), "quick"})
 	if n := count(a.history(), "down"); n != 1 {
@@ -186,7 +187,9 @@ func TestSlowReaderIsDisconnected(t *testing.T) {
 		for a.Send(b.ID(), wire.Bodies, make([]byte, 128<<10)) {
 		}
 		a.logs.awaitLine(t, "neighbour down", "read 0 bytes")
-		if took := time.Since(begun); took < a.timing.stall || took > a.timing.stall+2*wire.SilentKeepaliveEvery {
+		took := time.Since(begun)
+		testkit.AtMost(t, "time until the reader is disconnected", took, a.timing.stall+2*wire.SilentKeepaliveEvery)
+		if took < a.timing.stall {
 			t.Errorf("it took %v", took)
 		}
 	})

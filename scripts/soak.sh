@@ -10,6 +10,7 @@ usage() {
 	cat <<'HELP'
 Usage: scripts/soak.sh --long
        scripts/soak.sh --vulnerabilities
+       scripts/soak.sh --figures [N [TESTS [PACKAGE…]]]
        scripts/soak.sh --manual
        scripts/soak.sh --ledger
        scripts/soak.sh --start DIR
@@ -45,6 +46,9 @@ Usage: scripts/soak.sh --long
                 instead of a testnet: govulncheck looks for known vulnerabilities in the code
                 that the programs call. It needs Go's vulnerability database: vuln.go.dev, or
                 the copy whose URL is in GOVULNDB. --long runs it too, if that can be reached
+  --figures N   instead of a testnet: runs the tests of whole nodes and hosts N times (default
+                10, some hours), and enforces the bounds on the median and the worst of their
+                times and rates, which CI does not. TESTS is a pattern of go test -run
   --manual      instead of a testnet: runs the manual's commands, from its own text, on
                 small networks of real peers, also those that build other projects' programs.
                 It needs jq and Python
@@ -57,8 +61,7 @@ Usage: scripts/soak.sh --long
   --orderers    instead of a testnet: 200 times one of four orderers is ended with SIGKILL
                 under load, the leader most often, and comes back, sometimes with its key
                 alone. How long does the next block take? Then 20,000 random schedules of
-                crashes, partitions, thieves and changed orderers, in virtual time. Last, how long
-                does BFT take for a burst on links of 1 Mbit/s?
+                crashes, partitions, thieves and changed orderers, in virtual time
   --schedules N instead of a testnet: N new random schedules (default 100000, some twenty
                 minutes) of the core of Byzantine ordering with 4, 5 and 7 orderers
   --model       instead of a testnet: Spin searches a model of Byzantine ordering with four
@@ -210,13 +213,23 @@ long() {
 	exit "$code"
 }
 
+# figures repeats the tests of all packages that record figures, or those named. Each package gets one processor, as in CI.
+figures() {
+	local runs=${1-10} tests=${2-^Test} packages=("${@:3}") found
+	[[ $runs =~ ^[1-9][0-9]*$ ]] || die "--figures $runs: want a number of runs"
+	if ((${#packages[@]} == 0)); then
+		found=$(git grep -lE 'testkit\.(Median)?At(Most|Least)\(' -- '*_test.go')
+		mapfile -t packages < <(sed 's|\(.*\)/.*|./\1|' <<<"$found" | sort -u)
+	fi
+	GRAPEVINE_FIGURES=1 GOGC=${GOGC:-400} exec go test -vet=off -count="$runs" -v -cpu 1 -run "$tests" -timeout 0 "${packages[@]}"
+}
+
 # orderers kills real orderers, and plays many schedules in virtual time.
 orderers() {
 	local code=0
 	GRAPEVINE_SOAK=200 go test -count=1 -v -run '^TestSoakKilledOrderers$' -timeout 2h ./cmd/peer || code=$?
 	go test -count=1 -v ./ordering/raft -schedules 2800 -timeout 2h || code=$?
 	GRAPEVINE_SOAK=1 go test -count=1 -v -run '^TestRaftSurvivesFaults$|^TestKill$' -timeout 1h ./ordering ./ordering/wal || code=$?
-	GRAPEVINE_SOAK=1 go test -count=5 -v -run '^TestSoakBFTOnSlowLinks$' -timeout 1h ./node || code=$?
 	exit "$code"
 }
 
@@ -273,6 +286,7 @@ lives() {
 }
 
 worlds() {
+	export GRAPEVINE_FIGURES=1
 	go test -count=1 -v -run '^TestLargeFabricEnhancedReachesAll$' ./testnet/events -known-blocks 1000 &&
 		go test -count=1 -v -run '^TestLargeBaselineIsTheOneMeasured$' -timeout 24h ./testnet/packets -networks 5 &&
 		go test -count=1 -v -run '^TestLargeWorldsAgree$' -timeout 24h ./testnet/packets -agree-seeds 15 &&
@@ -366,6 +380,7 @@ while (($#)); do
 	--vulnerabilities) alone "$@" && { vulnerabilities; exit; } ;;
 	--manual) alone "$@" && exec go test -count=1 -run '^TestSoak' -timeout 60m ./cmd/internal/manualtest -third-party ;;
 	--ledger) alone "$@" && GRAPEVINE_SOAK=1 exec go test -count=1 -v -run '^TestLargeKill|KilledAtAnyMoment' -timeout 60m ./ledger ./cmd/peer ;;
+	--figures) figures "${@:2}" ;;
 	--orderers) alone "$@" && orderers ;;
 	--schedules)
 		(($# <= 2)) && [[ ${2-1} =~ ^[1-9][0-9]*$ ]] || die "--schedules wants a number, and nothing after it"

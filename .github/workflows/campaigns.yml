@@ -27,6 +27,7 @@ jobs:
           - --backups
           - --byzantine 100 --kinds 'killed,paused,restored,run twice,censor,full censor,planned stop'
           - --cosmos
+          - --figures
           - --flips
           - --follower
           - --ledger

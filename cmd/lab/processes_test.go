@@ -49,10 +49,18 @@ func onPeers(t *testing.T, args ...string) clitest.Result {
 	return lab(t, append([]string{"run", "--world", "processes"}, args...)...)
 }
 
+// printLogsOnFailure has the test print the logs of a run with --dir if it fails.
+func printLogsOnFailure(t *testing.T, dir string, peers int) {
+	for i := range peers {
+		testkit.PrintFileOnFailure(t, filepath.Join(dir, "grapevine", fmt.Sprint("peer-", i), "peer.log"))
+	}
+}
+
 func TestProcesses(t *testing.T) {
 	testkit.Slow(t)
 	file := scene(t, 4, "fault = [{kind = \"crash\", at = \"1200ms\", for = \"700ms\", peers = [2]}, {kind = \"join\", at = \"1500ms\", peers = [3]}]\n")
 	dir := filepath.Join(t.TempDir(), "runs")
+	printLogsOnFailure(t, dir, 4)
 	r := onPeers(t, file, "--dir", dir, "-o", "json").Want(t, cli.ExitOK, "peers are on loopback")
 	var rows []outcome.Row
 	if err := json.Unmarshal([]byte(r.Out), &rows); err != nil || len(rows) != 1 {
@@ -66,7 +74,8 @@ func TestProcesses(t *testing.T) {
 	// peers received each of the four blocks, and all four took part.
 	const body = 32 << 10 / 250 * 250
 	perPeer := float64(got.Redundancy) * 3 * body / 4
-	if !(got.Max > 0) || !(got.Redundancy > 1) || !(got.Redundancy < 20) || math.Abs(perPeer-float64(got.BytesPerPeer)) > 1 {
+	testkit.AtMost(t, "redundancy", got.Redundancy, 19.99)
+	if !(got.Max > 0) || !(got.Redundancy > 1) || math.Abs(perPeer-float64(got.BytesPerPeer)) > 1 {
 		t.Errorf("the row is %+v: want known figures, and %v bytes per peer", got, perPeer)
 	}
 	net := filepath.Join(dir, "grapevine")
@@ -107,7 +116,9 @@ func TestProcesses(t *testing.T) {
 func TestSoakProcessesOfOrderers(t *testing.T) {
 	testkit.Slow(t)
 	file := scene(t, 6, "fault = [{kind = \"crash\", at = \"1200ms\", for = \"2s\", leader = true}]\n")
-	r := onPeers(t, file, "--peers", "5", "--orderers", "4", "-o", "json").Want(t, cli.ExitOK)
+	dir := filepath.Join(t.TempDir(), "runs")
+	printLogsOnFailure(t, dir, 5)
+	r := onPeers(t, file, "--dir", dir, "--peers", "5", "--orderers", "4", "-o", "json").Want(t, cli.ExitOK)
 	var rows []outcome.Row
 	if err := json.Unmarshal([]byte(r.Out), &rows); err != nil || len(rows) != 1 || rows[0].Blocks != 6 || rows[0].Standstill == nil || !(*rows[0].Standstill > 500) {
 		t.Errorf("printed %s, %v: want six blocks, and how long an election took", r.Out, err)

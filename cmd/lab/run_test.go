@@ -18,6 +18,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/events"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/packets"
@@ -310,7 +311,8 @@ func TestWorlds(t *testing.T) {
 		if err := json.Unmarshal([]byte(r.Out), &rows); err != nil || len(rows) != 1 || r.Err != said {
 			t.Fatalf("%s: %v in %s%s", w.name, err, r.Out, r.Err)
 		}
-		if got := rows[0]; got.World != w.name || got.Peers != 5 || got.Blocks != 2 || !(got.P99 > 50 && got.P99 < 1000) || (got.Trace == "") != (w.name == scenario.Packets) {
+		testkit.AtMost(t, w.name+": p99 in ms", rows[0].P99, 999)
+		if got := rows[0]; got.World != w.name || got.Peers != 5 || got.Blocks != 2 || !(got.P99 > 50) || (got.Trace == "") != (w.name == scenario.Packets) {
 			t.Errorf("%s: the row is %+v", w.name, got)
 		}
 	}

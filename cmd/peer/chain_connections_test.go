@@ -37,7 +37,7 @@ func TestSoakSignedChangeIsRefusedOnceItsOrderersAreApart(t *testing.T) {
 		}
 		return alive == 3
 	}
-	clitest.Eventually(t, areMembers, "the members have not joined")
+	awaitAgreement(t, founder, members[0], members[1])
 
 	file := filepath.Join(t.TempDir(), "change.pem")
 	peer(t, append(propose, "--key", founder.home+"-administrator.key", "--file", file)...).Want(t, cli.ExitOK)

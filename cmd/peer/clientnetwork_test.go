@@ -58,6 +58,7 @@ func newClientNetwork(t *testing.T) *clientNetwork {
 
 func (n *clientNetwork) start(t *testing.T, cfg node.Config) *node.Node {
 	cfg.Genesis, cfg.Listen, cfg.API, cfg.App = n.genesis, []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, "127.0.0.1:0", &register{values: map[string][]byte{}}
+	cfg.Logger = testkit.Logger(t, "the node")
 	started := testkit.Must(node.New(cfg))
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -18,6 +18,7 @@ import (
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
 	"grapevine/internal/test/testapp"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
@@ -29,7 +30,10 @@ func TestResultsAndQueries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := node.New(node.Config{Genesis: g, Key: key, Listen: []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, API: "127.0.0.1:0", App: new(testapp.App)})
+	n, err := node.New(node.Config{
+		Genesis: g, Key: key, Listen: []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, API: "127.0.0.1:0", App: new(testapp.App),
+		Logger: testkit.Logger(t, "the node"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,6 +43,7 @@ func TestLargeDiskTurnsReadOnly(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	t.Cleanup(func() { cmd.Process.Kill() })
+	testkit.PrintOnFailure(t, "the node", n.log.String)
 	for {
 		if _, err := os.Stat(filepath.Join(dir, "device")); err == nil {
 			break

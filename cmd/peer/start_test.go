@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -65,6 +66,7 @@ func (n *runningNode) launch(t *testing.T, args ...string) {
 	t.Helper()
 	n.cmd, n.log = program.Command(t, append([]string{"start", "--home", n.home}, args...)...), &testkit.Buffer{}
 	n.cmd.Stderr = n.log
+	testkit.PrintOnFailure(t, n.home, n.log.String)
 	if err := n.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -76,21 +78,35 @@ func (n *runningNode) until(t *testing.T, what string, condition func(ready bool
 	t.Helper()
 	client := api.Dial(n.api) // not by peer status: starting a process for each request would keep a processor busy
 	defer client.Close()
-	for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) { // another process cannot signal its state
+	testkit.WaitNoError(t, what, func() error {
 		s, err := client.Status(t.Context())
-		var status []byte
-		if err == nil {
-			if status, err = codec.Line(s); err != nil {
-				t.Fatal(err)
-			}
-			if condition(s.Ready, string(status)) {
-				return
+		if err != nil {
+			return err
+		}
+		if status := testkit.Must(codec.Line(s)); !condition(s.Ready, string(status)) {
+			return fmt.Errorf("the status is %s", status)
+		}
+		return nil
+	})
+}
+
+// awaitAgreement waits until all nodes have the same tip and members.
+func awaitAgreement(t *testing.T, nodes ...*runningNode) {
+	t.Helper()
+	testkit.WaitForAgreement(t, nodes, func(n *runningNode) (testkit.View, error) {
+		client := api.Dial(n.api)
+		defer client.Close()
+		status, statusErr := client.Status(t.Context())
+		list, listErr := client.Members(t.Context())
+
+		view := testkit.View{Self: status.GetPeerId(), Tip: status.GetTipId()}
+		for _, m := range list.GetMembers() {
+			if m.State == "alive" {
+				view.Members = append(view.Members, m.PeerId)
 			}
 		}
-		if time.Since(begun) > hang {
-			t.Fatalf("waited %v until %s: %s, %v\n%s", hang, what, status, err, n.log)
-		}
-	}
+		return view, errors.Join(statusErr, listErr)
+	})
 }
 
 // stop ends the node by SIGTERM and returns its exit code.

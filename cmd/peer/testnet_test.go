@@ -13,7 +13,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
@@ -41,6 +40,10 @@ func newTestnet(t *testing.T, peers int, args ...string) testnet {
 	n := testnet{filepath.Join(t.TempDir(), "net")}
 	t.Cleanup(func() { local.Down(n.dir, 0) })
 	up := n.do(t, append([]string{"up", "-n", strconv.Itoa(peers), "--timeout", hang.String()}, args...)...).Want(t, cli.ExitOK)
+	for _, p := range testkit.Must(local.Open(n.dir)).Peers {
+		testkit.PrintFileOnFailure(t, p.Log())
+	}
+
 	scheme := "http"
 	if slices.Contains(args, "--secure") {
 		scheme = "https"
@@ -87,22 +90,11 @@ func (n testnet) pids(t *testing.T) []int {
 
 // hang is how long tests wait for other processes, so that a hang is a failure. No test depends on the machine's
 // speed.
-const hang = 5 * time.Minute
+const hang = testkit.Deadline
 
-// eventually polls until a condition holds. The pauses are longer than the condition takes, since many conditions start a
-// process.
 func eventually(t *testing.T, so func() bool, format string, args ...any) {
 	t.Helper()
-	for begun := time.Now(); ; {
-		polled := time.Now()
-		if so() {
-			return
-		}
-		if time.Since(begun) > hang {
-			t.Fatalf(format, args...)
-		}
-		time.Sleep(5*time.Millisecond + 2*time.Since(polled))
-	}
+	clitest.Eventually(t, so, format, args...)
 }
 
 func (n testnet) lines(t *testing.T, count int) string {

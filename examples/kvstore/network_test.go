@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"path/filepath"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"grapevine/internal/home/witness"
 	"grapevine/internal/hooks/ledgerhook"
 	"grapevine/internal/test/simlinks"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"
@@ -81,7 +83,7 @@ func (w *network) must(err error) {
 func (w *network) sideOf(a net.Addr) int64 { return w.peers[simlinks.Host(a)].side.Load() }
 
 func (w *network) start(p *peer) {
-	cfg := node.Config{Genesis: w.genesis, Key: p.key, Dir: p.dir, App: p.app}
+	cfg := node.Config{Genesis: w.genesis, Key: p.key, Dir: p.dir, App: p.app, Logger: testkit.Logger(w.t, fmt.Sprint("peer ", p.number))}
 	w.links.Attach(&cfg, p.number, simlinks.UsualRate, simlinks.UsualRate)
 	for _, other := range w.peers {
 		if other != p {

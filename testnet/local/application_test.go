@@ -8,7 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // withApp returns a saved network of one peer with an application. The peer's program only sleeps.
@@ -28,18 +29,19 @@ func withApp(t *testing.T, command string) *Network {
 // child waits until the application has written the ID of its child process, and returns that process.
 func child(t *testing.T, a App) Process {
 	t.Helper()
-	for begun := time.Now(); time.Since(begun) < hang; time.Sleep(pollEvery) {
-		text, _ := os.ReadFile(filepath.Join(a.Dir, "child"))
-		if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
-			p, err := identify(pid)
-			if err := errors.Join(err, os.Remove(filepath.Join(a.Dir, "child"))); err != nil {
-				t.Fatal(err)
-			}
-			return p
+	file := filepath.Join(a.Dir, "child")
+	var pid int
+	testkit.WaitNoError(t, "the application has started its child", func() error {
+		text, err := os.ReadFile(file)
+		if err == nil {
+			pid, err = strconv.Atoi(strings.TrimSpace(string(text)))
 		}
-	}
-	t.Fatal("the application has not started")
-	return Process{}
+		return err
+	})
+
+	p, err := identify(pid)
+	testkit.NoError(t, errors.Join(err, os.Remove(file)))
+	return p
 }
 
 func TestApplicationsEndWithTheirChildren(t *testing.T) {

@@ -1,7 +1,6 @@
 package local
 
 import (
-	"bytes"
 	"errors"
 	"net"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 )
 
 // sleeper starts a process that sleeps, and which the test's end kills.
@@ -34,7 +34,7 @@ func sleeper(t *testing.T) (Process, *exec.Cmd) {
 
 // hang is how long tests wait for other processes. It only makes a failure of what would
 // hang: no test is about how fast this machine is.
-const hang = 5 * time.Minute
+const hang = testkit.Deadline
 
 func runs(t *testing.T, p Process, want bool) {
 	t.Helper()
@@ -103,15 +103,11 @@ func TestLaunchedProcessLeadsASession(t *testing.T) {
 	if errno != 0 || int(sid) != p.PID {
 		t.Errorf("its session is %d, %v: want its own, %d", sid, errno, p.PID)
 	}
-	for begun := time.Now(); ; time.Sleep(pollEvery) { // nothing tells of another process's writing
+	testkit.PrintFileOnFailure(t, log)
+	testkit.Wait(t, "the log has both lines", func() bool {
 		text, err := os.ReadFile(log)
-		if err == nil && bytes.Equal(text, []byte("out\nerr\n")) {
-			break
-		}
-		if time.Since(begun) > hang {
-			t.Fatalf("the log holds %q, %v", text, err)
-		}
-	}
+		return err == nil && string(text) == "out\nerr\n"
+	})
 	if err := p.signal(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/events"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -104,9 +105,9 @@ func worldsAgree(t *testing.T, few int) {
 		for k, limit := range []float64{late, late, bytes} {
 			d := a[k].value/b[k].value - 1
 			chance := 3 * math.Hypot(a[k].err/b[k].value, b[k].err*a[k].value/b[k].value/b[k].value)
-			if name := figures[k]; math.Abs(d) > limit+chance && (c.protocol != fabricProtocol || name != "p99") {
-				t.Errorf("%s %s: %s is %.4v in events and %.4v in packets, %+.0f %%: want at most %.0f %% between them, and %.0f for chance",
-					c.name, c.protocol, name, a[k], b[k], 100*d, 100*limit, 100*chance)
+			if name := figures[k]; c.protocol != fabricProtocol || name != "p99" {
+				what := fmt.Sprintf("%s %s: difference of the worlds in %s, beyond chance", c.name, c.protocol, name)
+				testkit.AtMost(t, what, math.Abs(d)-chance, limit)
 			}
 		}
 	}
@@ -194,8 +195,9 @@ func inEventWorld(t *testing.T, p *scenario.Plan, protocol string) *outcome.Outc
 // the other: to connect the peers is most of the work.
 func playingInTurn(t *testing.T, plans []*scenario.Plan, protocol string) (all []*outcome.Outcome) {
 	t.Helper()
+	peers := withLogs(t, newPeers)
 	synctest.Test(t, func(t *testing.T) {
-		w, err := newWorld(plans[0], protocol, newPeers)
+		w, err := newWorld(plans[0], protocol, peers)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -203,7 +205,7 @@ func playingInTurn(t *testing.T, plans []*scenario.Plan, protocol string) (all [
 		if err = w.connect(); err == nil {
 			for _, p := range plans {
 				var out *outcome.Outcome
-				if out, err = w.run(p, nil); err != nil {
+				if out, err = w.run(patient(p, protocol), nil); err != nil {
 					break
 				}
 				all = append(all, out)

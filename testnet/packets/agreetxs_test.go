@@ -5,6 +5,7 @@ import (
 	"math"
 	"testing"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -28,9 +29,7 @@ func worldsAgreeOnTransactions(t *testing.T, counts ...int) {
 			for name, pair := range map[string][2]outcome.Figure{
 				"own p50": {a.OwnP50, b.OwnP50}, "all p50": {a.AllP50, b.AllP50}, "all p99": {a.AllP99, b.AllP99}, "copies": {a.Copies, b.Copies},
 			} {
-				if !(math.Abs(float64(pair[0]/pair[1])-1) <= 0.25) {
-					t.Errorf("%s is %v in events and %v in packets: want at most 25 %% between them", name, pair[0], pair[1])
-				}
+				testkit.AtMost(t, "difference of the worlds in "+name, math.Abs(float64(pair[0]/pair[1])-1), 0.25)
 			}
 		})
 	}

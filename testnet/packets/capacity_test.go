@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/scenario"
 )
 
@@ -18,9 +19,9 @@ func TestSoakBrokenLinkThrottlesNoOtherPeer(t *testing.T) {
 		seconds: 15, change: func(s *scenario.Scenario) { s.Peers, s.Orderers = 10, 1 }, isBlocked: between(0, 3),
 		clients: []client{{peer: 4, txs: 25, every: 50 * time.Millisecond}, {peer: 3, txs: 100, every: time.Second}},
 	}
-	if s := c.serviceAt(c.play(t), 4, 0); s.total < 7500*95/100 {
-		t.Errorf("peer 4 accepts of 7500: %v", s)
-	}
+	s := c.serviceAt(c.play(t), 4, 0)
+	t.Log(s)
+	testkit.AtLeast(t, "accepted transactions", s.total, 7500*95/100)
 }
 
 // Clients give one member 2 Mbit/s, a twenty-fifth of its link. Each of its six connections carries about 1.2 Mbit/s at this loss.
@@ -29,9 +30,10 @@ func TestSoakOneMemberSubmitsOverLossyLinks(t *testing.T) {
 		seconds: 15, change: func(s *scenario.Scenario) { s.Link.Loss = 0.01 },
 		clients: []client{{peer: 4, txs: 5, every: 40 * time.Millisecond, size: bytesEach(2000)}},
 	}
-	if s := c.serviceAt(c.play(t), 4, 0); s.total < 1875*95/100 || s.p99 > 2*time.Second {
-		t.Errorf("the member accepts of 1875: %v", s)
-	}
+	s := c.serviceAt(c.play(t), 4, 0)
+	t.Log(s)
+	testkit.AtLeast(t, "accepted transactions", s.total, 1875*95/100)
+	testkit.AtMost(t, "p99", s.p99, 2*time.Second)
 }
 
 // The first leader, peer 2, uploads 5 Mbit/s, and the other orderers 50. The load is 4 Mbit/s.
@@ -42,9 +44,10 @@ func TestSoakSlowLeaderSlowsNoNetwork(t *testing.T) {
 			s.Peers, s.Classes = 5, []scenario.Class{{Name: "slow", Peers: []int{2}, Link: scenario.Link{Up: 5e6}}}
 		},
 	}
-	if s := c.serviceAt(c.play(t), 4, 10); s.total < 2500*95/100 || s.p99 > time.Second {
-		t.Errorf("after the first 10 s the member accepts of 2500: %v", s)
-	}
+	s := c.serviceAt(c.play(t), 4, 10)
+	t.Log(s)
+	testkit.AtLeast(t, "accepted transactions", s.total, 2500*95/100)
+	testkit.AtMost(t, "p99", s.p99, time.Second)
 }
 
 // Clients give one member 8 Mbit/s, a sixth of its link. The number of orderers must not matter.
@@ -53,9 +56,9 @@ func TestSoakOneMemberSubmitsToTenOrderers(t *testing.T) {
 		seconds: 8, change: func(s *scenario.Scenario) { s.Peers, s.Orderers = 11, 10 },
 		clients: []client{{peer: 10, txs: 20, every: 40 * time.Millisecond, size: bytesEach(2000)}},
 	}
-	if s := c.serviceAt(c.play(t), 10, 0); s.total < 4000*95/100 {
-		t.Errorf("the member accepts of 4000: %v", s)
-	}
+	s := c.serviceAt(c.play(t), 10, 0)
+	t.Log(s)
+	testkit.AtLeast(t, "accepted transactions", s.total, 4000*95/100)
 }
 
 // Seven clients together offer half of the links' rate.
@@ -66,7 +69,9 @@ func TestSoakWholeNodesCarryHalfOfTheLinks(t *testing.T) {
 		c.clients = append(c.clients, client{peer: i, txs: 4, every: 7 * gap, from: time.Duration(i) * gap, size: bytesEach(15_600)})
 	}
 	f := c.play(t).Row().Txs
-	if f.AllP50 > 600 || f.Copies > 1.2 || f.Refused > 0 || c.overtaken > 0 {
+	testkit.AtMost(t, "p50 in ms", f.AllP50, 600)
+	testkit.AtMost(t, "copies", f.Copies, 1.2)
+	if f.Refused > 0 || c.overtaken > 0 {
 		t.Errorf("%+v, and %d overtaken", *f, c.overtaken)
 	}
 }

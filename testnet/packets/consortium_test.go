@@ -68,7 +68,7 @@ func (c *consortium) open(i int) (runner, error) {
 	c.counters[i] = prometheus.NewRegistry()
 	cfg := node.Config{
 		Genesis: c.genesis, Key: c.keys[i], Memory: c.memories[i], Seed: w.plan.Random("node", uint64(i)).Uint64(), Registry: c.counters[i],
-		Listen: []string{listenAddr(port.ip)}, SourceIP: port.ip, Bootstrap: c.bootstrap,
+		Listen: []string{listenAddr(port.ip)}, SourceIP: port.ip, Bootstrap: c.bootstrap, Logger: w.logger(i),
 		ListenPacket: func(a *net.UDPAddr) (net.PacketConn, error) {
 			s, err := port.listen(a)
 			return filteredSocket{s.(*socket), c}, err

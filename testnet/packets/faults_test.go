@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -65,9 +66,10 @@ func TestLargeNodesLiveThroughFaults(t *testing.T) {
 			t.Errorf("peer %d accepted %d blocks while it was away or cut off", gap.peer, n)
 		}
 	}
-	if n := between(1, 0, 9*time.Second+longest); n != p.Load.Blocks {
-		t.Errorf("peer 1, whom nothing befell, accepted %d blocks in time, want %d", n, p.Load.Blocks)
+	if n := len(arrivals(o, 1)); n != p.Load.Blocks {
+		t.Errorf("peer 1, whom nothing befell, accepted %d blocks, want %d", n, p.Load.Blocks)
 	}
+	testkit.AtLeast(t, "blocks that peer 1 has in time", between(1, 0, 9*time.Second+longest), p.Load.Blocks)
 	if via := arrivals(o, 6)[0].Via; via != arrival.CatchUp && via != arrival.Pull {
 		t.Errorf("the first block came to the late joiner via %s", via)
 	}
@@ -109,7 +111,8 @@ func TestLargeFabricHearsWhoIsBack(t *testing.T) {
 	o := playing(t, p, enhanced)
 	judge(t, p, o)
 	for _, d := range o.Deliveries() {
-		if d.Via != arrival.Push || d.Latency > longest {
+		testkit.AtMost(t, "latency of a block", d.Latency, longest)
+		if d.Via != arrival.Push {
 			t.Errorf("peer %d has block %d via %s after %v", d.Peer, d.Height, d.Via, d.Latency)
 		}
 	}
@@ -149,8 +152,13 @@ func TestSoakGossipLivesThroughFaults(t *testing.T) {
 		for _, b := range o.Blocks {
 			at, has := times[i][b.Height]
 			made := b.At.Seconds()
-			if made >= is.always[0] && made < is.always[1] && (!has || at > b.At+longest) || made >= is.never[0] && made < is.never[1] && has {
+			isDue := made >= is.always[0] && made < is.always[1]
+			isMissed := made >= is.never[0] && made < is.never[1]
+			if isDue && !has || isMissed && has {
 				t.Errorf("peer %d has block %d, made at %v: %v, at %v", i, b.Height, b.At, has, at)
+			}
+			if isDue && has {
+				testkit.AtMost(t, "latency of a block", at-b.At, longest)
 			}
 		}
 	}
@@ -209,7 +217,9 @@ func TestLargeSlowPeer(t *testing.T) {
 	judge(t, p, o)
 	body := time.Duration(p.BodyBytes(1)) * 8 * time.Second / 2e6
 	for _, d := range o.Deliveries() {
-		if slow := d.Peer == 4 && d.Block == 1; slow && d.Latency < body || !slow && d.Latency > longest {
+		if isSlow := d.Peer == 4 && d.Block == 1; !isSlow {
+			testkit.AtMost(t, "latency on the other links", d.Latency, longest)
+		} else if d.Latency < body {
 			t.Errorf("peer %d has block %d after %v", d.Peer, d.Block, d.Latency)
 		}
 	}
@@ -232,7 +242,10 @@ func TestLargeLossyPeer(t *testing.T) {
 	for _, peer := range o.Peers {
 		lost += peer.Sent - peer.Received
 	}
-	if want := float64(o.Peers[5].Received) * 0.3 / 0.7; float64(lost) < want*0.7 || float64(lost) > want*2.2 {
-		t.Errorf("%d bytes were lost, want about %.0f", lost, want)
+	expected := float64(o.Peers[5].Received) * 0.3 / 0.7
+	testkit.AtLeast(t, "lost bytes over those expected", float64(lost)/expected, 0.7)
+	testkit.AtMost(t, "lost bytes over those expected", float64(lost)/expected, 2.2)
+	if lost <= 0 {
+		t.Error("the lossy link has lost nothing")
 	}
 }

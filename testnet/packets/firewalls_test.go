@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/scenario"
 )
 
@@ -39,9 +40,8 @@ func TestSoakOnlyOrderersAcceptConnections(t *testing.T) {
 
 			o := c.play(t)
 			f := o.Row().Txs
-			if float64(f.AllP99) > x.wantP99 {
-				t.Errorf("p99 is %.0f ms, want at most %.0f; one member got %v", f.AllP99, x.wantP99, c.serviceAt(o, x.orderers, warmUp))
-			}
+			t.Logf("one member got %v", c.serviceAt(o, x.orderers, warmUp))
+			testkit.AtMost(t, "p99 in ms", float64(f.AllP99), x.wantP99)
 			if f.Refused > 0 || c.overtaken > 0 {
 				t.Errorf("%d transactions were refused, and %d overtaken", f.Refused, c.overtaken)
 			}

@@ -1,6 +1,8 @@
 package packets
 
 import (
+	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"testing"
@@ -47,16 +49,17 @@ func playing(t *testing.T, p *scenario.Plan, protocol string) *outcome.Outcome {
 	return playingWith(t, p, protocol, newPeers)
 }
 
-func playingWith(t *testing.T, p *scenario.Plan, protocol string, peers func(*world, string) (peerSet, error)) *outcome.Outcome {
+func playingWith(t *testing.T, p *scenario.Plan, protocol string, peers peerMaker) *outcome.Outcome {
 	t.Helper()
 	if err := Check(p, protocol); err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
+	peers = withLogs(t, peers)
 	var out *outcome.Outcome
 	synctest.Test(t, func(t *testing.T) {
 		var err error
-		if out, err = play(p, protocol, peers, func(float64) {}); err != nil {
+		if out, err = play(patient(p, protocol), protocol, peers, func(float64) {}); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -65,9 +68,39 @@ func playingWith(t *testing.T, p *scenario.Plan, protocol string, peers func(*wo
 	return out
 }
 
-// judge holds an outcome against what must hold.
+type peerMaker = func(*world, string) (peerSet, error)
+
+// withLogs has the test print the nodes' logs if it fails. Call it outside the bubble, where the outcome is judged.
+func withLogs(t *testing.T, peers peerMaker) peerMaker {
+	return func(w *world, protocol string) (peerSet, error) {
+		w.logger = func(peer int) *slog.Logger { return testkit.Logger(t, fmt.Sprint("peer ", peer)) }
+		return peers(w, protocol)
+	}
+}
+
+// patient returns a plan that gives whole nodes the tests' deadline to reach the tip. The run ends as soon as they have.
+// Other protocols keep the plan's time, since some never fetch a block that they have missed.
+func patient(p *scenario.Plan, protocol string) *scenario.Plan {
+	if protocol != grapevine {
+		return p
+	}
+	longer := *p
+	longer.Checks.Reach = scenario.Duration(testkit.Deadline)
+	return &longer
+}
+
+// judge holds an outcome against what must hold. For whole nodes, the plan's time to reach the tip bounds a figure.
 func judge(t *testing.T, p *scenario.Plan, o *outcome.Outcome) {
 	t.Helper()
+	if o.World == scenario.Packets && o.Protocol == grapevine {
+		var late time.Duration
+		for _, a := range o.Arrivals {
+			late = max(late, a.At-p.Quiet())
+		}
+		testkit.AtMost(t, "time to reach the tip", late, p.Checks.Reach.D())
+		p = patient(p, o.Protocol)
+	}
+
 	for _, breach := range outcome.Judge(p, o) {
 		t.Errorf("%s: %s", o.Protocol, breach)
 	}

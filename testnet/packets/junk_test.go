@@ -92,8 +92,9 @@ func TestSoakFaultyOrdererFillsNoUplink(t *testing.T) {
 	})
 	judge(t, p, o)
 	f := o.Row().Txs
-	if t.Logf("%+v", *f); f.AllP99 > 2500 || f.Refused > 0 { // a faulty leader may cost two round time-outs
-		t.Errorf("p99 is %v ms, and %d transactions are refused", f.AllP99, f.Refused)
+	testkit.AtMost(t, "p99 in ms", f.AllP99, 2500) // a faulty leader may cost two round time-outs
+	if f.Refused > 0 {
+		t.Errorf("transactions are refused: %+v", *f)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -64,7 +65,9 @@ func TestLargeLinkFaultSparesOtherLinks(t *testing.T) {
 			judge(t, p, o)
 			for _, d := range o.Deliveries() {
 				isAffected := d.Peer == 2 && d.Block == 0
-				if isLate := d.Latency >= 40*time.Millisecond; isLate != isAffected {
+				if o.World == scenario.Packets && !isAffected {
+					testkit.AtMost(t, name+": latency on the other links", d.Latency, 40*time.Millisecond-time.Microsecond)
+				} else if isLate := d.Latency >= 40*time.Millisecond; isLate != isAffected {
 					t.Errorf("%s, %s: peer %d has block %d after %v", name, o.World, d.Peer, d.Height, d.Latency)
 				}
 			}
@@ -131,7 +134,5 @@ func TestLargeWorldsAgreeBehindFirewalls(t *testing.T) {
 	runs := inBothWorlds(t, p)
 	inEvents, inPackets := runs[0].Row().P90, runs[1].Row().P90
 	t.Logf("p90 is %v ms in events, and %v ms in packets", inEvents, inPackets)
-	if ratio := inEvents / inPackets; !(ratio > 0.5 && ratio < 2) {
-		t.Error("want less than a factor of two between them")
-	}
+	testkit.AtMost(t, "factor between the worlds", max(inEvents/inPackets, inPackets/inEvents), 1.999)
 }

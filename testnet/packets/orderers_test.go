@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -37,9 +38,8 @@ func TestSoakBlocksOfTwoOrderers(t *testing.T) {
 			took[turn] = max(took[turn], a.At-o.Blocks[a.Height-1].At)
 		}
 	}
-	if took[1] > took[0]*3/2 || took[0] > longest {
-		t.Errorf("from the first orderer it takes %v, from the second %v", took[0], took[1])
-	}
+	testkit.AtMost(t, "latency from the first orderer", took[0], longest)
+	testkit.AtMost(t, "that from the second, as a multiple", took[1].Seconds()/took[0].Seconds(), 1.5)
 }
 
 var (
@@ -77,7 +77,8 @@ func TestSoakScenarioOfOrderers(t *testing.T) {
 	if len(o.Leaders) != 3 || len(made) < 3 || o.Leaders[0] == o.Leaders[1] {
 		t.Errorf("the leaders were %v, and %v made blocks: want another one after each fault", o.Leaders, made)
 	}
-	if o.Standstill < 500*time.Millisecond || o.Standstill > 6*time.Second {
+	testkit.AtMost(t, "standstill", o.Standstill, 6*time.Second)
+	if o.Standstill < 500*time.Millisecond {
 		t.Errorf("the chain stood still for %v: want an election", o.Standstill)
 	}
 }
@@ -210,8 +211,10 @@ func latencyOfOrderers(t *testing.T, size scenario.Bytes, blocks int, warmths ..
 				warm, orderers, all[len(all)/2], all[len(all)-1], inEvents[len(inEvents)/2], inEvents[len(inEvents)-1])
 		}
 		const scatter = 50 * time.Millisecond // of the time until a body has arrived
-		if more := max(fastest[1]-fastest[0], median[1]-median[0]); more > 2*100*time.Millisecond+scatter {
-			t.Errorf("warm %v: it takes %v longer with four orderers, want at most two round trips", warm, more)
+		const most = 2*100*time.Millisecond + scatter
+		testkit.AtMost(t, fmt.Sprint("extra time of four orderers, warm ", warm), fastest[1]-fastest[0], most)
+		if more := median[1] - median[0]; more > most {
+			t.Errorf("warm %v: in the event world it takes %v longer with four orderers, want at most two round trips", warm, more)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/events"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -29,14 +30,14 @@ func TestLargeWorldsRefuseOverloadAlike(t *testing.T) {
 		s.Load.TxRate, s.Load.TxSize, s.Load.TxPeers = 250, 8000, []int{2}
 		s.Load.Blocks = 10
 
-		// Whole nodes do not repeat: if routes happen to time out, gossip competes for the link, and the backlog lasts
-		// twice as long. So they only have to finish. A run ends as soon as they have.
+		// The backlog of whole nodes varies widely, so its bound is on the median.
 		s.Checks.Reach = seconds(600)
 	})
 	runs := inBothWorlds(t, p)
 	if took := runs[0].End - p.Quiet(); took >= 30*time.Second {
 		t.Errorf("in the event world the backlog lasts %v after the load, want less than 30 s", took)
 	}
+	testkit.MedianAtMost(t, "backlog after the load", runs[1].End-p.Quiet(), 30*time.Second)
 
 	var refused []float64
 	for _, o := range runs {
@@ -48,9 +49,10 @@ func TestLargeWorldsRefuseOverloadAlike(t *testing.T) {
 		}
 		refused = append(refused, float64(f.Refused)/2500)
 	}
-	if refused[0] < 0.3 || math.Abs(refused[0]-refused[1]) > 0.2 {
-		t.Errorf("the worlds refuse the shares %.2f of the load: want much of it, and about the same", refused)
+	if refused[0] < 0.3 || refused[1] == 0 {
+		t.Errorf("the worlds refuse the shares %.2f of the load: want much of it", refused)
 	}
+	testkit.AtMost(t, "difference of the refused shares", math.Abs(refused[0]-refused[1]), 0.2)
 }
 
 func TestLargeBacklogIsNotReportedAsLoss(t *testing.T) {
@@ -60,6 +62,7 @@ func TestLargeBacklogIsNotReportedAsLoss(t *testing.T) {
 		s.Settings.BlockTimeout = seconds(20)
 		s.Checks.Reach = seconds(1)
 	})
+	p.Duration = scenario.Duration(p.End()) // ends the run before the block is due
 	for _, o := range inBothWorlds(t, p) {
 		breaches := outcome.Judge(p, o)
 		if o.Row().Txs.Backlog != 20 || len(breaches) != 1 || !strings.Contains(breaches[0], "backlog of 20") {

@@ -125,6 +125,7 @@ func (ns *nodes) open(i int) (runner, error) {
 		OnAccepted:       func(a node.Accepted) { ns.w.recorder.Accepted(i, a) },
 		OnDropped:        func(p wire.PeerID, why string) { ns.w.recorder.Dropped(i, p, time.Now(), why) },
 		Registry:         ns.counters[i],
+		Logger:           ns.w.logger(i),
 		Protocol:         ns.w.plan.Settings.Protocol(),
 		Neighbours:       ns.w.plan.Settings.Neighbours,
 	}

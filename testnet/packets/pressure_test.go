@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -17,9 +18,7 @@ func TestLargeTransactionsComeOnce(t *testing.T) {
 	})
 	o := playing(t, p, grapevine)
 	judge(t, p, o)
-	if r := o.Row(); !(r.Redundancy < 1.7) {
-		t.Errorf("%.2f bytes came for each that was committed", r.Redundancy)
-	}
+	testkit.AtMost(t, "bytes received per committed byte", o.Row().Redundancy, 1.699)
 }
 
 // Users submit nearly as much as the links take, and at times more comes. What is let in keeps to what
@@ -34,19 +33,8 @@ func TestSoakLoadFollowsThoseBehind(t *testing.T) {
 		s.Load.TxSize, s.Load.TxRate = 1000, 400
 		s.Load.Blocks, s.Load.Every = 30, seconds(1)
 	})
-	var soon, late []time.Duration
-	for len(soon) < 3 && len(late) < 3 { // what most of five plays say, unless the first is far from the bound
-		if d := lastBehind(playing(t, p, grapevine)); d <= 20*time.Second {
-			if soon = append(soon, d); len(soon)+len(late) == 1 && d <= 12*time.Second {
-				break
-			}
-		} else {
-			late = append(late, d)
-		}
-	}
-	if t.Logf("the last was %v behind", append(soon, late...)); len(late) == 3 {
-		t.Errorf("the last was %v behind in most plays", late)
-	}
+	o := playing(t, p, grapevine)
+	testkit.MedianAtMost(t, "lag of the last peer", lastBehind(o), 20*time.Second)
 }
 
 // lastBehind is how much later than at the orderer a block came to any peer, at most.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/outcome"
@@ -88,7 +89,8 @@ func checkWhole(t *testing.T, p *scenario.Plan, o *outcome.Outcome) {
 	for _, d := range o.Deliveries() {
 		// Twice the way from the orderer to the peer: through its link and through the peer's.
 		least := p.Latency(0, d.Peer) + time.Duration(p.BodyBytes(d.Block))*8*time.Second/time.Duration(p.Link.Down)
-		if d.Latency < least || d.Latency > 10*time.Second || d.Via == arrival.Own || d.From == d.Peer || d.From < 0 {
+		testkit.AtMost(t, "latency of a block", d.Latency, 10*time.Second)
+		if d.Latency < least || d.Via == arrival.Own || d.From == d.Peer || d.From < 0 {
 			t.Errorf("peer %d has block %d %v after it was made, via %s from %d", d.Peer, d.Height, d.Latency, d.Via, d.From)
 		}
 	}
@@ -101,7 +103,8 @@ func checkWhole(t *testing.T, p *scenario.Plan, o *outcome.Outcome) {
 		}
 	}
 	row := o.Row()
-	if gossip := strings.HasPrefix(o.Protocol, gossipsub); gossip && row.Duplicates < 0.2 || row.Redundancy < row.Duplicates+1 || row.Redundancy > 8 {
+	testkit.AtMost(t, "redundancy", row.Redundancy, 8)
+	if gossip := strings.HasPrefix(o.Protocol, gossipsub); gossip && row.Duplicates < 0.2 || row.Redundancy < row.Duplicates+1 {
 		t.Errorf("redundancy %v, duplicates %v", row.Redundancy, row.Duplicates)
 	}
 }
@@ -113,7 +116,9 @@ func TestLargeWarmPoolsNeedNoBodies(t *testing.T) {
 		o := playing(t, p, grapevine)
 		judge(t, p, o)
 		// Announcements of 128 transactions take 3 KB, and come from everybody.
-		if got := float64(o.Row().Redundancy); got < 1-warm || got > 1-warm+0.35 {
+		got := float64(o.Row().Redundancy)
+		testkit.AtMost(t, "redundancy", got, 1-warm+0.35)
+		if got < 1-warm {
 			t.Errorf("warm %v: redundancy %v", warm, got)
 		}
 	}
@@ -152,7 +157,9 @@ func TestLargeUsersSubmit(t *testing.T) {
 	if want := 150 << 10; bytes != want {
 		t.Errorf("the blocks have %d bytes, %d were submitted", bytes, want)
 	}
-	if first := o.Blocks[0].At; first < time.Second || first > 2*time.Second {
+	first := o.Blocks[0].At
+	testkit.AtMost(t, "time of the first block", first, 2*time.Second)
+	if first < time.Second {
 		t.Errorf("the first block was made at %v", first)
 	}
 	// A transaction needs two trips of 20 ms, and the peer that is cut off for a second is the last.
@@ -167,7 +174,9 @@ func TestLargeUsersOfGossipSub(t *testing.T) {
 	p := planned(t, func(s *scenario.Scenario) { s.Peers, s.Load.Blocks, s.Load.TxRate = 4, 1, 50 })
 	o := playing(t, p, gossipsub)
 	judge(t, p, o)
-	if f := o.Row().Txs; f.Acknowledged != 50 || f.AllP50 < 40 || f.AllP99 > 150 || f.Copies < 4 {
+	f := o.Row().Txs
+	testkit.AtMost(t, "p99 in ms", f.AllP99, 150)
+	if f.Acknowledged != 50 || f.AllP50 < 40 || f.Copies < 4 {
 		t.Errorf("the transactions' figures are %+v", *f)
 	}
 }
@@ -240,9 +249,7 @@ func TestLargeInterruptedRun(t *testing.T) {
 	if !errors.Is(err, enough) {
 		t.Errorf("error is %v, want %v", err, enough)
 	}
-	if took := time.Since(began); took > time.Minute {
-		t.Errorf("it took %v", took)
-	}
+	testkit.AtMost(t, "time until the run ends", time.Since(began), time.Minute)
 }
 
 func TestLargeCrashOfTheProcessIsTold(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -74,6 +75,9 @@ type world struct {
 	proposed       int               // number of blocks that were proposed, or that the orderers have to propose
 	backlog        int               // see outcome.Outcome.Backlog
 	dir            string            // directory for the peers' files, if there are several orderers
+
+	// logger returns the logger for a start of a node. Only tests keep logs.
+	logger func(peer int) *slog.Logger
 }
 
 const (
@@ -116,7 +120,8 @@ func play(plan *scenario.Plan, protocol string, peers func(*world, string) (peer
 func newWorld(plan *scenario.Plan, protocol string, peers func(*world, string) (peerSet, error)) (*world, error) {
 	w := &world{
 		plan: plan, protocol: protocol, network: newNetwork(plan), running: make([]*process, plan.Peers), up: make([]atomic.Bool, plan.Peers), pastDuplicates: make([]int64, plan.Peers),
-		calls: make(chan func() error, plan.Peers+1), // has room for the ends of all peers and of the load
+		calls:  make(chan func() error, plan.Peers+1), // has room for the ends of all peers and of the load
+		logger: func(int) *slog.Logger { return nil },
 	}
 	w.recorder = &outcome.Recorder{Numbers: map[wire.PeerID]int{}, Traffic: w.network.traffic}
 	var err error

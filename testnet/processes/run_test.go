@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -23,7 +24,7 @@ import (
 
 // hang is how long tests wait for other processes. It turns a hang into a failure; no test
 // measures this machine's speed.
-const hang = 5 * time.Minute
+const hang = testkit.Deadline
 
 // planned returns the plan of a scenario with four peers, after change has edited the scenario.
 func planned(t *testing.T, change func(s *scenario.Scenario)) *scenario.Plan {

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
 )
 
@@ -41,6 +42,9 @@ func startTestnet(t *testing.T, cfg local.Config) testnet {
 	cfg.Dir, cfg.Binary, cfg.Patience = n.dir, n.binary, patience
 	if n.Network, err = local.Up(t.Context(), cfg); err != nil {
 		t.Fatal(err)
+	}
+	for _, p := range n.Peers {
+		testkit.PrintFileOnFailure(t, p.Log())
 	}
 	return n
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/web"
 )
 
@@ -211,18 +212,13 @@ func TestOddNodes(t *testing.T) {
 		n.become(func() { n.genesis, n.height = "bbbb", 2 })
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		for !p.has(ctx, newest(2)) {
-			if ctx.Err() != nil {
-				t.Fatal("the page still shows the network that was there before")
-			}
-			time.Sleep(50 * time.Millisecond)
-		}
+		testkit.Wait(t, "the page shows the new network", func() bool { return p.has(ctx, newest(2)) })
 	})
 	t.Run("no block yet", func(t *testing.T) {
 		n.become(func() { n.genesis, n.height = "cccc", 0 })
-		for !p.has(t.Context(), `!document.getElementById("blocks-none").hidden`) {
-			time.Sleep(50 * time.Millisecond)
-		}
+		testkit.Wait(t, "the page says that there is no block", func() bool {
+			return p.has(t.Context(), `!document.getElementById("blocks-none").hidden`)
+		})
 		p.run(t, `performance.now = () => 3_600_000`, nil) // it has been open for long
 		n.become(func() { n.pending = 77 })
 		p.await(t, `document.getElementById("figures").textContent.includes("77")`)

@@ -10,11 +10,13 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // patience is how long tests wait for what is to happen. It only makes a failure of what would hang: no test is about
 // how fast this machine is.
-const patience = 5 * time.Minute
+const patience = testkit.Deadline
 
 // page is a browser's page, and what was to be seen of it from outside.
 type page struct {

@@ -39,7 +39,7 @@ type setup struct {
 	inMemory          bool          // the application is examples/kvstore, and no diskStore
 	ballast           int64         // of the diskStore
 	interval          time.Duration // of snapshots; 0: a second
-	patience          time.Duration // of each wait; 0: two minutes
+	patience          time.Duration // of each wait, if a benchmark needs more than testkit.Deadline
 }
 
 type network struct {
@@ -54,7 +54,7 @@ type network struct {
 // newNetwork starts a network whose first block sets the key k to "right".
 func newNetwork(t *testing.T, s setup) *network {
 	s.interval = cmp.Or(s.interval, time.Second)
-	s.patience = cmp.Or(s.patience, 2*time.Minute)
+	s.patience = max(s.patience, testkit.Deadline)
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 	t.Cleanup(stop)
 	n := &network{setup: s, t: t, ctx: ctx, dir: testkit.Must(os.MkdirTemp("", "state"))} // t.TempDir is too long for a socket
@@ -82,6 +82,8 @@ func (n *network) newPeer() *peer {
 	if len(n.peers) < n.older {
 		p.program = *olderProgram
 	}
+	testkit.PrintOnFailure(n.t, p.name, p.node.log.String)
+	testkit.PrintOnFailure(n.t, p.name+"'s application", p.app.log.String)
 	p.home = filepath.Join(n.dir, p.name)
 	p.appDir = p.home + "-app"
 	p.socket = "unix://" + p.home + ".sock"

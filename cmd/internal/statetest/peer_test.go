@@ -103,7 +103,7 @@ func (p *peer) await(what string, holds func(*status) bool) *status {
 			return s
 		}
 		if time.Since(begun) > p.patience || p.ctx.Err() != nil {
-			p.t.Fatalf("%s: waited in vain until %s: %v, %v\n%s\n%s", p.name, what, s, err, &p.node.log, &p.app.log)
+			p.t.Fatalf("%s: waited in vain until %s: %v, %v", p.name, what, s, err)
 		}
 		time.Sleep(pollInterval + time.Since(begun)/200) // a long wait must not keep the peer busy
 	}

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -64,13 +65,12 @@ func tcpAddr(l net.Listener) string {
 
 // run runs a node until the test ends, and waits until it is ready.
 func run(ctx context.Context, t *testing.T, cfg node.Config) *node.Node {
+	cfg.Logger = cmp.Or(cfg.Logger, testkit.Logger(t, "the node"))
 	n := testkit.Must(node.New(cfg))
 	var running sync.WaitGroup
 	running.Go(func() { n.Run(ctx) })
 	t.Cleanup(running.Wait)
-	for n.Ready() != nil {
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.WaitNoError(t, "the node is ready", n.Ready)
 	return n
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 func allocated() uint64 {
@@ -39,9 +41,7 @@ func TestSoakBatchOfRepeatedPayloadsEndsWithItsRequest(t *testing.T) {
 	time.Sleep(time.Second)
 	before := allocated()
 	time.Sleep(time.Second)
-	if n := (allocated() - before) >> 20; n > 50 {
-		t.Errorf("a second after the client has left, the peer still reads %d MiB of results per second for it", n)
-	}
+	testkit.AtMost(t, "MiB/s read a second after the client has left", (allocated()-before)>>20, 50)
 }
 
 func TestSoakRetriedPayloadIsAmongTheLastOnes(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/api"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
@@ -43,7 +44,7 @@ func TestCallersOfTheGatewayHaveTheirOwnQueues(t *testing.T) {
 	for range cap(running) {
 		greedy.Go(func() { ask("greedy") })
 	}
-	p.await("the queries run", func() bool { return len(running) >= share })
+	testkit.Wait(p.t, "the queries run", func() bool { return len(running) >= share })
 	p.app.SetHook(nil)
 	if text := ask("other"); !strings.Contains(text, `"response"`) {
 		t.Errorf("the other client gets %s", text)

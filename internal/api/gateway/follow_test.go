@@ -13,6 +13,7 @@ import (
 	"grapevine/app"
 	"grapevine/internal/files/dirglob"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 )
 
@@ -49,7 +50,7 @@ func TestDamageOfTheIndexHidesNoTransaction(t *testing.T) {
 			damage(files[0])
 			p.wantError("tx", object{"hash": hashOf("0")}, "builds its index again")
 			p.commit("last")
-			p.await("the index is built again", func() bool {
+			testkit.Wait(p.t, "the index is built again", func() bool {
 				_, problem := try[foundTx](p, "tx", object{"hash": hashOf("0")})
 				if strings.Contains(problem, "not found") {
 					t.Fatal(problem)
@@ -67,7 +68,7 @@ func TestKeptExecutionIsFoundAfterAnEarlierOneIsPruned(t *testing.T) {
 	again := p.commit("fail")
 	p.commit("last")
 	p.find("last")
-	p.await("block 1 is pruned", func() bool {
+	testkit.Wait(p.t, "block 1 is pruned", func() bool {
 		p.PruneNow(ledger.Keep{Blocks: 2})
 		_, problem := try[any](p, "block", object{"height": 1})
 		return strings.Contains(problem, "lowest height is 2")
@@ -89,7 +90,7 @@ func TestIndexIsBuiltAgainAfterItsDirectoryIsDeleted(t *testing.T) {
 	}
 	p.wantError("tx", object{"hash": hashOf("a")}, "builds its index again")
 	p.commit("b")
-	p.await("the index is built again", func() bool {
+	testkit.Wait(p.t, "the index is built again", func() bool {
 		_, problem := try[foundTx](p, "tx", object{"hash": hashOf("a")})
 		return problem == ""
 	})

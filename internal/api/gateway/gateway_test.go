@@ -19,6 +19,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/testapp"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/node"
 )
@@ -116,7 +117,7 @@ func TestErrorsSayWhatIsWrong(t *testing.T) {
 		}
 	}
 	p.app.Kill()
-	p.await("the peer is not ready", func() bool { return p.Ready() != nil })
+	testkit.Wait(p.t, "the peer is not ready", func() bool { return p.Ready() != nil })
 	for _, method := range []string{"health", "tx", "abci_query", "broadcast_tx_sync"} {
 		p.wantError(method, object{"hash": hashOf("c"), "tx": []byte("c")}, "the application does not work")
 	}
@@ -224,7 +225,7 @@ func TestTransactionsAreFoundAfterRestartsAndRepairs(t *testing.T) {
 	if got := b.find("1"); got.Height != 1 {
 		t.Errorf("after a replay the transaction is %v", got)
 	}
-	a.await("block 1 is pruned", func() bool { // a ledger on disk would delete only whole files
+	testkit.Wait(a.t, "block 1 is pruned", func() bool { // a ledger on disk would delete only whole files
 		a.PruneNow(ledger.Keep{Blocks: 2})
 		_, problem := try[any](a, "tx", object{"hash": hashOf("1")})
 		return strings.Contains(problem, "lacks blocks or results below height 2")

@@ -11,13 +11,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"grapevine/app"
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/test/testapp"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
@@ -113,6 +113,7 @@ func (p *peer) join(dir string) *peer {
 
 func (p *peer) start() {
 	p.t.Helper()
+	p.cfg.Logger = testkit.Logger(p.t, "the peer")
 	n, err := node.New(p.cfg)
 	if err != nil {
 		p.t.Fatal(err)
@@ -120,16 +121,7 @@ func (p *peer) start() {
 	p.Node = n
 	go n.Run(context.Background())
 	p.t.Cleanup(func() { n.Close() })
-	p.await("the peer is ready", func() bool { return n.Ready() == nil })
-}
-
-func (p *peer) await(what string, ok func() bool) {
-	p.t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			p.t.Fatalf("not yet true: %s; the peer reports %v", what, p.Ready())
-		}
-	}
+	testkit.WaitNoError(p.t, "the peer is ready", n.Ready)
 }
 
 // awaitHeight waits until the application has committed a block.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/node"
 )
@@ -40,7 +41,7 @@ func TestRetriedPayloadCanBePolledAtAPeerThatPrunes(t *testing.T) {
 	p.commit("1")
 	p.commit("2")
 	p.commit("3")
-	p.await("block 1 is pruned", func() bool {
+	testkit.Wait(p.t, "block 1 is pruned", func() bool {
 		p.PruneNow(ledger.Keep{Blocks: 2})
 		_, problem := try[any](p, "block", object{"height": 1})
 		return strings.Contains(problem, "lowest height is 2")

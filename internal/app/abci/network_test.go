@@ -20,6 +20,7 @@ import (
 	"grapevine/internal/home/witness"
 	"grapevine/internal/hooks/ledgerhook"
 	"grapevine/internal/test/simlinks"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"
@@ -104,11 +105,7 @@ func (w *network) must(err error) {
 
 func (w *network) eventually(try func() error) {
 	w.t.Helper()
-	err := try()
-	for deadline := time.Now().Add(patience); err != nil && time.Now().Before(deadline); err = try() {
-		time.Sleep(50 * time.Millisecond)
-	}
-	w.must(err)
+	testkit.AtMost(w.t, "time of a step", testkit.WaitNoError(w.t, "the step succeeds", try), patience)
 }
 
 // add returns a new replica, which the caller starts.
@@ -129,6 +126,7 @@ func (w *network) add() *replica {
 func (w *network) start(r *replica) {
 	r.client = r.sdk.Client(w.t, r.cfg.Dir)
 	r.cfg.App = r.client
+	r.cfg.Logger = testkit.Logger(w.t, r.cfg.Dir)
 	var err error
 	r.Node, err = node.New(r.cfg)
 	w.must(err)
@@ -146,7 +144,7 @@ func (w *network) kill(r *replica) {
 func (w *network) commit(r *replica) {
 	w.t.Helper()
 	w.eventually(r.Ready)
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testkit.Deadline)
 	defer cancel()
 
 	tx := r.NewTx(keyOf(101), fmt.Append(nil, w.height, ","))
@@ -210,7 +208,7 @@ func (w *network) awaitPruned() {
 func (w *network) wantState(r *replica) {
 	w.t.Helper()
 	w.eventually(r.Ready)
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testkit.Deadline)
 	defer cancel()
 
 	answer, _, err := r.Query(ctx, app.Query{}, w.height)

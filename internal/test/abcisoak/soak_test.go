@@ -53,7 +53,7 @@ var applications = []application{
 }
 
 // patience is how long anything may take before the test fails instead of hanging.
-const patience = 10 * time.Minute
+const patience = testkit.Deadline
 
 func TestSoakABCI(t *testing.T) {
 	if *kills == 0 {
@@ -192,18 +192,17 @@ func (l *load) committed(ctx context.Context, t *testing.T, height uint64) (payl
 	return payloads
 }
 
-// eventually repeats a function until it returns nil.
+// eventually is testkit.WaitNoError for a campaign, which ctx can interrupt.
 func eventually(ctx context.Context, t *testing.T, try func() error) {
 	t.Helper()
-	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+	testkit.WaitNoError(t, "the step succeeds", func() error {
+		testkit.NoError(t, ctx.Err())
 		err := try()
-		if err == nil {
-			return
+		if err != nil {
+			time.Sleep(50 * time.Millisecond) // leaves the processor to the peers that are measured
 		}
-		if ctx.Err() != nil || time.Since(begun) > patience {
-			t.Fatal(err)
-		}
-	}
+		return err
+	})
 }
 
 // agreedState waits until all peers are ready and have executed the whole chain, and returns its height and their hash.

@@ -23,3 +23,22 @@ func TestShortRunsLeaveOutLongTests(t *testing.T) {
 		}
 	}
 }
+
+// Without testkit.Run, the campaign would pass a package whose bounds it has not enforced.
+func TestFiguresReachTheCampaign(t *testing.T) {
+	records, enforces := map[string]bool{}, map[string]bool{}
+	for _, f := range readModule(t) {
+		enforces[f.dir] = enforces[f.dir] || f.uses("internal/test/testkit", "Run") || f.uses("cmd/internal/cli/clitest", "Main")
+		for _, name := range []string{"AtMost", "AtLeast", "MedianAtMost"} {
+			if f.uses("internal/test/testkit", name) {
+				records[f.dir] = true
+			}
+		}
+	}
+
+	for dir := range records {
+		if !enforces[dir] {
+			t.Errorf("%s records figures: let its TestMain call testkit.Run", dir)
+		}
+	}
+}

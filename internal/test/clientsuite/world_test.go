@@ -101,6 +101,7 @@ func (w *world) startPeer(t *testing.T, certificate string) *peer {
 
 func start(t *testing.T, cfg node.Config) *peer {
 	cfg.Listen, cfg.API, cfg.App = []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, "127.0.0.1:0", &register{values: map[string][]byte{}}
+	cfg.Logger = testkit.Logger(t, "the node")
 	p := &peer{Node: testkit.Must(node.New(cfg)), cfg: cfg}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -2,7 +2,6 @@ package spectest
 
 import (
 	"bytes"
-	"context"
 	"encoding/hex"
 	"flag"
 	"fmt"
@@ -40,6 +39,7 @@ func (r *recorder) start(name string, bootstrap []string) *node.Node {
 	index := len(r.nodes)
 	n := testkit.Must(node.New(node.Config{
 		Genesis: r.genesis, Key: keyOf(name), Listen: []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, Bootstrap: bootstrap, Tags: map[string]string{"name": name},
+		Logger: testkit.Logger(r.t, name),
 	}))
 	ctx := intercept.With(r.t.Context(), intercept.Hooks{Incoming: func(_ wire.PeerID, lane wire.Lane, msg []byte) {
 		r.mu.Lock()
@@ -55,18 +55,6 @@ func (r *recorder) start(name string, bootstrap []string) *node.Node {
 	})
 	r.nodes = append(r.nodes, n)
 	return n
-}
-
-func (r *recorder) await(what string, isDone func() bool) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
-	defer cancel()
-	for !isDone() {
-		select {
-		case <-ctx.Done():
-			r.t.Fatalf("still waiting for %s", what)
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
 }
 
 func (r *recorder) tx(size int) *block.Tx {
@@ -87,7 +75,7 @@ func (r *recorder) commit(at *node.Node, tx *block.Tx, push bool) {
 		r.t.Fatalf("the transaction for height %d: %+v", height, verdicts[0])
 	}
 	for _, n := range r.nodes {
-		r.await(fmt.Sprint("height ", height), func() bool { return n.Tip().Height == height })
+		testkit.Wait(r.t, fmt.Sprint("height ", height), func() bool { return n.Tip().Height == height })
 	}
 }
 
@@ -122,7 +110,7 @@ func TestRecord(t *testing.T) {
 		r.commit(first, r.tx(0), true)
 	}
 	second := r.start("second", first.Addrs())
-	r.await("catch-up", func() bool { return second.Tip() == first.Tip() && second.Ready() == nil })
+	testkit.Wait(r.t, "catch-up", func() bool { return second.Tip() == first.Tip() && second.Ready() == nil })
 	r.commit(second, r.tx(20), true)
 	r.commit(first, r.tx(9000), false)
 	r.commit(second, r.tx(30), false)
@@ -133,7 +121,7 @@ func TestRecord(t *testing.T) {
 	change.Sign(keyOf("administrator 1"), r.genesis.ID())
 	r.commit(first, change.Tx(keyOf("alice"), r.genesis.ID()), true)
 	r.commit(first, r.tx(40), true)
-	r.await("all types of messages", func() bool { return len(r.recording().missing()) == 0 })
+	testkit.Wait(r.t, "all types of messages", func() bool { return len(r.recording().missing()) == 0 })
 	if err := os.WriteFile(exchangeFile, toJSON(r.recording()), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ func Logger(t testing.TB, name string) *slog.Logger {
 		return slog.New(slog.NewTextHandler(os.Stderr, options)).With("of", name)
 	}
 
-	log := new(Tail)
+	log := new(tail)
 	PrintOnFailure(t, name, log.String)
 	return slog.New(slog.NewTextHandler(log, nil))
 }
@@ -31,7 +31,7 @@ func Logger(t testing.TB, name string) *slog.Logger {
 func PrintOnFailure(t testing.TB, name string, read func() string) {
 	t.Cleanup(func() {
 		if t.Failed() {
-			var log Tail
+			var log tail
 			io.WriteString(&log, read())
 			t.Logf("the log of %s ends with:\n%s", name, &log)
 		}
@@ -49,14 +49,14 @@ func PrintFileOnFailure(t testing.TB, path string) {
 	})
 }
 
-// Tail keeps the end of a log, in bounded memory. The zero value is empty.
-type Tail struct {
+// tail keeps the end of a log, in bounded memory. The zero value is empty.
+type tail struct {
 	mu   sync.Mutex
 	text bytes.Buffer // guarded by mu
 }
 
 // Write implements io.Writer.
-func (l *Tail) Write(p []byte) (int, error) {
+func (l *tail) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.text.Write(p)
@@ -69,7 +69,7 @@ func (l *Tail) Write(p []byte) (int, error) {
 }
 
 // String returns the last lines.
-func (l *Tail) String() string {
+func (l *tail) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()

@@ -49,7 +49,7 @@ func WaitNoError(t testing.TB, what string, try func() error) time.Duration {
 
 		isRunEnding := !endOfWaits.IsZero() && time.Now().After(endOfWaits)
 		if took > Deadline || isRunEnding {
-			t.Fatalf("waited %v in vain until %s: %v", took.Round(time.Second), what, err)
+			t.Fatalf("%s: not after %v: %v", what, took.Round(time.Second), err)
 		}
 		time.Sleep(min(minPause+2*time.Since(polled), maxPause))
 	}

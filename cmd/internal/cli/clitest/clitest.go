@@ -16,7 +16,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -169,14 +168,10 @@ func CheckHelp(t *testing.T, root *cobra.Command) int {
 	return count
 }
 
-// Eventually polls a condition until it holds. After 30 seconds it fails the test with the formatted message.
+// Eventually is testkit.Wait with a formatted message for the failure.
 func Eventually(t *testing.T, holds func() bool, format string, args ...any) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf(format, args...)
-		}
-	}
+	testkit.Wait(t, fmt.Sprintf(format, args...), holds)
 }
 
 // CheckExited checks that all processes have exited. A zombie counts as exited.

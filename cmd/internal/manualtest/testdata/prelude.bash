@@ -15,7 +15,7 @@ finish() {
 	local code=$? name
 	for name in "${!pid[@]}"; do
 		stop "$name" || code=1
-		((code == 0)) || tail -v -n 15 "$name.log"
+		((code == 0)) || tail -v -n 100 "$name.log"
 	done
 	[[ ! -d .testnet ]] || command peer testnet down --remove
 	exit "$code"
@@ -68,9 +68,9 @@ peer() {
 	eventually peer health --api "${api[$3]}"
 }
 
-# eventually repeats a command until it succeeds, for two minutes at most.
+# eventually repeats a command until it succeeds, for ten minutes at most, like testkit.Wait.
 eventually() {
-	local deadline=$((SECONDS + 120))
+	local deadline=$((SECONDS + 600))
 	until "$@" >last.out 2>&1; do
 		((SECONDS < deadline)) || { echo "never succeeded: $*" && cat last.out && return 1; }
 		sleep 0.2

@@ -176,9 +176,9 @@ func (w *world) addPeer(height, keep uint64) *peer {
 
 const sendsMalformed = "an honest peer sends a malformed message"
 
-// logger prints the errors of an honest node, which often explain a finding.
+// logger prints the warnings and errors of an honest node. The report of a finding has the last lines before it.
 func (w *world) logger(peer int) *slog.Logger {
-	level := slog.LevelError
+	level := slog.LevelWarn
 	if os.Getenv("GRAPEVINE_TEST_LOG") != "" {
 		level = slog.LevelDebug
 	} else if peer == 0 {

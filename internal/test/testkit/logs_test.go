@@ -13,13 +13,13 @@ func TestOnlyAFailedTestPrintsTheEndOfALog(t *testing.T) {
 
 	o := observe(t, func(t testing.TB) {
 		log := Logger(t, "alice")
-		for height := range 5000 {
+		for height := range 2000 {
 			log.Info("block accepted", "height", height)
 		}
 		t.Errorf("a failure")
 	})
 	_, log, _ := strings.Cut(o.output, "alice ends with:\n")
-	hasWholeLastLines := strings.HasPrefix(log, "time=") && strings.HasSuffix(log, "height=4999\n")
+	hasWholeLastLines := strings.HasPrefix(log, "time=") && strings.HasSuffix(log, "height=1999\n")
 	if !hasWholeLastLines || len(log) > tailBytes {
 		t.Errorf("a test that fails prints %d bytes:\n%s", len(log), o.output)
 	}

@@ -292,6 +292,7 @@ func (n *node) status() *apipb.GetStatusResponse {
 		Note:       n.cfg.Note(),
 		Limits:     limitsView(rules.Limits),
 
+		Ordering:         orderingView(rules),
 		OrdererThreshold: uint32(rules.Threshold),
 		Leader:           own.Leader,
 		Term:             own.Term,

@@ -12,7 +12,6 @@ import (
 	"grapevine/api"
 	"grapevine/cmd/internal/cli"
 	"grapevine/internal/admin/change"
-	"grapevine/node"
 	"grapevine/testnet/local"
 )
 
@@ -48,11 +47,11 @@ other. peer chain submit tests that again. If older peers cannot tell, both comm
 
 --ordering bft switches a network from Raft, or from one orderer, to BFT. No peer restarts,
 and there is no way back. Peers with older software cannot read later blocks, so the command
-refuses while a member is down or has older software, and names them. A change from one
-orderer to several includes the switch if all members can follow it.
+refuses while such a member runs, and names it. A change from one orderer to several
+includes the switch, unless you give --ordering raft.
 
 With --set write_access=list only the keys of --add-writer may send transactions. The first
-change of the writers is also refused while a member is down or has older software.
+change of the writers is also refused while a member runs software that is too old.
 
 A change of the administrators needs the signatures of enough of the next ones too, and of
 each new one, which proves that their keys exist. A key file in --add-administrator signs
@@ -99,7 +98,7 @@ func (p *proposal) run(cmd *cobra.Command, _ []string) error {
 	if !current.Amendable() {
 		return cli.Refused(fmt.Errorf("the rules of network %s cannot change, since its genesis names no administrators: upgrade it first with peer chain upgrade", current.ChainID))
 	}
-	if steps, err = orderingOf(p.ordering).Apply(cmd.Context(), client, current, steps, cmd.ErrOrStderr()); err != nil {
+	if steps, err = orderingOf(p.ordering).Apply(current, steps, cmd.ErrOrStderr()); err != nil {
 		return err
 	}
 	c := change.New(current.Rules, change.WithThresholds(steps, current.Rules))
@@ -109,7 +108,6 @@ func (p *proposal) run(cmd *cobra.Command, _ []string) error {
 	if err := c.Check(cmd.Context(), client, current); err != nil {
 		return err
 	}
-	const versionCertificates = node.VersionBlockRules // the same release has brought both
 	if err := c.WarnOfCertifiers(cmd.Context(), client, current, versionCertificates, cmd.ErrOrStderr()); err != nil {
 		return err
 	}

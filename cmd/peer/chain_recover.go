@@ -51,7 +51,8 @@ orderers. Without --key the command only shows what it would do. With --key it
   3. seals a block with the new orderers, and submits it to the members.
 
 The next orderers keep the protocol, unless --ordering bft switches it, or one orderer becomes
-several and all members can follow the switch. Members with older software stay behind after it.
+several. These use BFT, unless you give --ordering raft. If a running member is too old for BFT,
+the switch needs --ordering bft, and that member stays behind.
 
 If several administrators must sign, each runs the command with the file of the one before:
 first all sign the request to the orderers, and then all seal the block. An interrupted command
@@ -124,6 +125,7 @@ func (c *chainRecovery) run(cmd *cobra.Command, _ []string) error {
 // options parses the flags. For a testnet it sets the addresses to those of its running peers.
 func (c *chainRecovery) options(cmd *cobra.Command) (o recovery.Options, err error) {
 	o = recovery.Options{File: c.file, Ordering: new(orderingOf(c.ordering)), Confirmed: c.confirmed, Progress: cmd.ErrOrStderr()}
+	o.CertificateVersion = versionCertificates
 	o.FirstAdministrators = func() (genesis.Administrators, []change.Key, error) { return c.firstAdministrators(cmd.ErrOrStderr()) }
 	if err := refuseEmpty(cmd, "administrator", "add-orderer"); err != nil {
 		return o, err

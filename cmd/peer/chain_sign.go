@@ -99,7 +99,11 @@ func (s *changeSigning) rules(cmd *cobra.Command, c *change.File) (change.Curren
 		return current, err
 	}
 	defer client.Close()
-	return current, c.Check(cmd.Context(), client, current)
+
+	if err := c.Check(cmd.Context(), client, current); err != nil {
+		return current, err
+	}
+	return current, c.WarnOfCertifiers(cmd.Context(), client, current, versionCertificates, cmd.ErrOrStderr())
 }
 
 // changeSubmission has the flags of peer chain submit.
@@ -115,7 +119,7 @@ func chainSubmitCommand() *cobra.Command {
 		Long: `Submit a change that enough administrators have signed, wait until a block has it, and show
 the height from which the new rules apply. If there are several files, they must be copies
 of one change, and the signatures of all count. It does no harm to submit a change twice.
-A switch to BFT is refused while members are down or have older software, as by propose.`,
+A switch to BFT is refused while a member runs software that is too old, as by propose.`,
 		Example: `  peer chain submit change-1.pem
   peer chain submit change-1.pem from-bob.pem from-carol.pem`,
 		Args: cobra.MinimumNArgs(1),
@@ -151,6 +155,10 @@ func (s *changeSubmission) run(cmd *cobra.Command, files []string) error {
 	if err := c.Check(cmd.Context(), client, current); err != nil {
 		return err
 	}
+	if err := c.WarnOfCertifiers(cmd.Context(), client, current, versionCertificates, cmd.ErrOrStderr()); err != nil {
+		return err
+	}
+
 	r := newChangeResult(c, current)
 	if r.missing() > 0 {
 		r.File = files[0]

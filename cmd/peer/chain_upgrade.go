@@ -34,8 +34,8 @@ exists, and a wrong one could never be corrected: name key files, or confirm the
 --confirm-administrators.
 
 Peers with older software cannot read later blocks. They stay at their height, and continue when
-their software has been updated. So the command refuses while a member is down, or has older
-software, and names them. --force upgrades nevertheless.`,
+their software has been updated. So the command refuses while a member runs older
+software, and names it. --force upgrades nevertheless.`,
 		Example: `  peer chain upgrade --key alice/identity.key
   peer chain upgrade --key alice/identity.key --administrator 12D3KooW…,12D3KooW…,12D3KooW… --confirm-administrators`,
 		Args: cobra.NoArgs,
@@ -44,7 +44,7 @@ software, and names them. --force upgrades nevertheless.`,
 	cmd.Flags().Var(cli.Paths(&u.keyPaths), "key", "key file of the orderer, identity.key in its home")
 	cmd.Flags().Var(publicKeys(&u.network.administrators), "administrator", "administrators, as IDs, key files, or files with IDs; none: create a key")
 	cmd.Flags().Var(cli.Count(&u.network.threshold, 0, block.MaxSigners), "administrator-threshold", "how many administrators must sign a change; 0: just over half of them")
-	cmd.Flags().BoolVar(&u.force, "force", false, "upgrade although members are down or have older software")
+	cmd.Flags().BoolVar(&u.force, "force", false, "upgrade although members have older software")
 	u.addFlags(cmd)
 	cmd.RunE = u.run
 	return cmd
@@ -69,10 +69,8 @@ func (u *chainUpgrade) run(cmd *cobra.Command, _ []string) error {
 	if current.Amendable() {
 		return cli.Refused(fmt.Errorf("network %s has administrators already: they change its rules with peer chain propose", current.ChainID))
 	}
-	if !u.force {
-		if err := change.CheckUpgrade(cmd.Context(), client, current, node.VersionUpgrade); err != nil {
-			return err
-		}
+	if err := change.CheckUpgrade(cmd.Context(), client, node.VersionUpgrade, u.force); err != nil {
+		return err
 	}
 	created, err := u.network.findAdministrators(cmd.ErrOrStderr(), filepath.Dir(u.keyPaths[0]))
 	if err != nil {

@@ -144,8 +144,11 @@ func (s *submitFlags) addFlags(cmd *cobra.Command) {
 
 // addForceFlag adds the flag --force of changes that older software cannot follow.
 func (s *submitFlags) addForceFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&s.force, "force", false, "switch to BFT, or introduce writers, idle_interval or skipping, although members are down, or members that do not order have older software")
+	cmd.Flags().BoolVar(&s.force, "force", false, "switch to BFT, or introduce writers, idle_interval or skipping, although members that do not order have older software")
 }
+
+// versionCertificates is the lowest protocol version of peers that sign results. The same release has brought the block rules.
+const versionCertificates = node.VersionBlockRules
 
 // orderingOf returns the choice of an ordering protocol, which may be empty.
 func orderingOf(protocol string) change.Ordering {
@@ -154,7 +157,7 @@ func orderingOf(protocol string) change.Ordering {
 
 // switchFlag adds the flag --ordering of a change.
 func switchFlag(cmd *cobra.Command, protocol *string) {
-	cmd.Flags().Var(cli.Text(protocol, change.BFT, change.Raft), "ordering", "bft: switch the orderers to BFT, permanently; raft: do not; none: switch if one orderer becomes several, and all members can follow")
+	cmd.Flags().Var(cli.Text(protocol, change.BFT, change.Raft), "ordering", "bft: switch the orderers to BFT, permanently; raft: do not; none: switch if one orderer becomes several")
 }
 
 func confirmFlag(cmd *cobra.Command, confirmed *bool) {

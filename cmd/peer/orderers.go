@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/api/apipb"
+	"grapevine/internal/admin/change"
 )
 
 // orderersText describes several orderers. After the first line it has a line for each of them.
@@ -20,7 +21,7 @@ func orderersText(s *apipb.GetStatusResponse) string {
 		}
 	}
 
-	text := quorumText(active, len(s.Orderers), s.OrdererThreshold, "take part") + protocolText(s.Term, s.Bft)
+	text := quorumText(active, len(s.Orderers), s.OrdererThreshold, "take part") + protocolText(s.Ordering, s.Term, s.Bft)
 	if s.Leader == "" {
 		text += "; no leader is known"
 	}
@@ -44,13 +45,17 @@ func quorumText(active, all int, quorum uint32, activity string) string {
 	return fmt.Sprintf("%d of %d %s, %d needed", active, all, activity, quorum)
 }
 
-// protocolText returns the end of a sentence with Raft's term or the round of BFT, or "" if neither is known.
-func protocolText(term uint64, bft *apipb.BFTStatus) string {
+// protocolText returns the end of a sentence with the ordering protocol. Only orderers know Raft's term or the round of BFT.
+func protocolText(ordering string, term uint64, bft *apipb.BFTStatus) string {
 	switch {
 	case bft != nil:
 		return fmt.Sprintf("; BFT, round %d", bft.Round)
 	case term > 0:
-		return fmt.Sprintf("; term %d", term)
+		return fmt.Sprintf("; Raft, term %d", term)
+	case ordering == change.BFT:
+		return "; BFT"
+	case ordering == change.Raft:
+		return "; Raft"
 	}
 	return ""
 }

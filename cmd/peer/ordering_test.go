@@ -72,6 +72,7 @@ func TestLargeSwitchToBFT(t *testing.T) {
 	at := func(args ...string) []string { return append(args, "--dir", n.dir) }
 	key, file := filepath.Join(n.dir, local.AdministratorKey), filepath.Join(dir, "change.pem")
 	n.submitTo(t, 4, "by Raft")
+	printed(t, peer(t, at("status", "--peer", "4")...), "needed; Raft")
 	printed(t, peer(t, at("chain", "propose", "--ordering", "bft", "--key", key, "--file", file)...), "cannot return to Raft")
 	printed(t, peer(t, at("chain", "submit", file, "--timeout", hang.String())...), "the new rules apply")
 	printed(t, peer(t, at("chain", "show")...), "ordering                 bft")

@@ -51,6 +51,7 @@ type testnetOverview struct {
 	Orderers  int    `json:"orderers"`
 	Threshold uint32 `json:"orderer_threshold"`
 	Term      uint64 `json:"term"`
+	Ordering  string `json:"ordering"` // solo, bft or raft
 	// BFT is nil unless an orderer of BFT has answered. It has the last round change and the equivocations that any of them reports.
 	BFT     *apipb.BFTStatus `json:"-"`
 	Warning string           `json:"warning"` // that no further orderer may fail
@@ -114,7 +115,7 @@ func (all testnetOverview) printOrdering(w io.Writer) {
 			running++
 		}
 	}
-	fmt.Fprintln(w, quorumText(running, all.Orderers, all.Threshold, "orderers run")+protocolText(all.Term, all.BFT))
+	fmt.Fprintln(w, quorumText(running, all.Orderers, all.Threshold, "orderers run")+protocolText(all.Ordering, all.Term, all.BFT))
 
 	if c := all.BFT.GetLastChange(); c != nil {
 		fmt.Fprintf(w, "last round change: %s: %s\n", roundChangeText(c, name), c.Reason)
@@ -201,6 +202,7 @@ func (all *testnetOverview) addOrdering(answers []*apipb.GetStatusResponse) {
 	}
 	latest := slices.MaxFunc(answers, func(a, b *apipb.GetStatusResponse) int { return slices.Compare(knowledge(a), knowledge(b)) })
 	all.Orderers, all.Threshold, all.Term, all.Warning = len(latest.Orderers), latest.OrdererThreshold, latest.Term, latest.Warning
+	all.Ordering = latest.Ordering
 	for i := range all.Peers {
 		all.Peers[i].Role = roleOf(latest, all.Peers[i].PeerID)
 	}

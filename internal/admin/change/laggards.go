@@ -1,20 +1,20 @@
 package change
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
+	"grapevine/api/apipb"
+	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/genesis"
 	"grapevine/internal/text/errkind"
 )
 
-// laggard is a member that may be unable to follow a change: either its software is too old, or it is down, so that its version is unknown.
+// laggard is a member that lacks something which a change needs.
 type laggard struct {
 	peerID string
-	isAway bool   // it is down
 	why    string // follows the peer ID in a message
 }
 
@@ -28,64 +28,60 @@ func (all laggards) String() string {
 	return strings.Join(texts, "; ")
 }
 
-// findLaggards returns the members that are away, or do not speak a protocol version.
-func findLaggards(ctx context.Context, n Node, current Current, protocol uint32) (late laggards, err error) {
+// among returns the laggards that have one of the keys.
+func (all laggards) among(keys []block.PublicKey) laggards {
+	ids := IDs(keys)
+	return slices.DeleteFunc(slices.Clone(all), func(l laggard) bool { return !slices.Contains(ids, l.peerID) })
+}
+
+// releasedProtocols has the highest protocol version of each release that cannot follow every change. A node knows only the
+// release of a member that is not its neighbour.
+var releasedProtocols = map[string]uint32{"grapevine/0.1.0": 13, "grapevine/0.4.0": 17, "grapevine/0.5.0": 19}
+
+func isRunning(m *apipb.Member) bool { return m.Self || m.Neighbour || m.State == "alive" }
+
+// isOlder reports whether a member is known to lack a protocol version. Nobody knows with which software an absent one returns.
+func isOlder(m *apipb.Member, protocol uint32) bool {
+	release, _, _ := strings.Cut(m.Software, "+")
+	highest := cmp.Or(m.Protocol, releasedProtocols[release])
+	return isRunning(m) && highest != 0 && highest < protocol
+}
+
+// findLaggards returns the members that are known to lack a protocol version.
+func findLaggards(ctx context.Context, n Node, protocol uint32) (late laggards, err error) {
 	got, err := n.Members(ctx)
 	if err != nil {
 		return nil, err
 	}
-	seen, ownSoftware := map[string]bool{}, ""
+
 	for _, m := range got.Members {
-		if seen[m.PeerId] = true; m.Self {
-			ownSoftware = m.Software
-		}
-	}
-	for _, m := range got.Members {
-		isOld := m.Protocol < protocol
-		if m.Protocol == 0 { // this node is not connected to the member, and knows only the name of its software
-			isOld = m.Software != ownSoftware
-		}
-		switch {
-		case !m.Self && !m.Neighbour && m.State != "alive":
-			late = append(late, laggard{m.PeerId, true, fmt.Sprintf("is down (%s)", m.State)})
-		case isOld:
-			late = append(late, laggard{m.PeerId, false, "has the software " + m.Software})
-		}
-	}
-	if current.Permissioned {
-		for _, key := range current.Keys() {
-			if id := genesis.PeerID(key); !seen[id] {
-				late = append(late, laggard{id, true, "is down"})
-			}
+		if isOlder(m, protocol) {
+			late = append(late, laggard{m.PeerId, "has the software " + m.Software})
 		}
 	}
 	return late, nil
 }
 
-// remainingLaggards is like findLaggards. Members that are away do not count if the steps remove them.
-func remainingLaggards(ctx context.Context, n Node, current Current, protocol uint32, steps []chain.Step) (laggards, error) {
-	late, err := findLaggards(ctx, n, current, protocol)
-	return slices.DeleteFunc(late, func(l laggard) bool {
-		return l.isAway && slices.ContainsFunc(steps, func(s chain.Step) bool {
-			return (s.Action == chain.RemoveOrderer || s.Action == chain.RemoveMember || s.Action == chain.Exclude) && genesis.PeerID(s.Key) == l.peerID
-		})
-	}), err
-}
-
 // checkFollowers returns an error that names the members that could not follow a change, which needs a protocol version. With force
-// only orderers with older software count, since the chain could stop without them.
+// only orderers count, since the chain could stop without them.
 func (c *File) checkFollowers(ctx context.Context, n Node, current Current, what string, protocol uint32, force bool) error {
-	late, err := remainingLaggards(ctx, n, current, protocol, c.Change.Steps)
+	late, err := findLaggards(ctx, n, protocol)
 	if err != nil {
 		return err
 	}
-	orderers := IDs(slices.Concat(current.Orderers, c.Keys(chain.AddOrderer)))
-	isOldOrderer := func(l laggard) bool { return !l.isAway && slices.Contains(orderers, l.peerID) }
+
+	orderers := slices.Concat(current.Orderers, c.Keys(chain.AddOrderer))
+	return late.refuse(what, orderers, "--force", force)
+}
+
+// refuse returns the error for a change that the laggards could not follow. A flag can force it, unless one of them is an orderer.
+func (all laggards) refuse(what string, orderers []block.PublicKey, flag string, isForced bool) error {
+	const cause = "these members could not follow %s: %s. Update them first; "
 	switch {
-	case slices.ContainsFunc(late, isOldOrderer):
-		return errkind.Refusedf("these members could not follow %s: %s. Update them first; every orderer that runs needs the new software", what, late)
-	case len(late) > 0 && !force:
-		return errkind.Refusedf("these members could not follow %s: %s. Start and update them first; or use --force, and they continue when they have been updated", what, late)
+	case len(all.among(orderers)) > 0:
+		return errkind.Refusedf(cause+"every orderer that runs needs the new software", what, all)
+	case len(all) > 0 && !isForced:
+		return errkind.Refusedf(cause+"or use %s, and they continue when they have been updated", what, all, flag)
 	}
 	return nil
 }

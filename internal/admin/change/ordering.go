@@ -24,8 +24,8 @@ type Ordering struct {
 }
 
 // Apply adds the switch to BFT to steps, if Protocol asks for it. Without a protocol it does so if the steps take a network from one
-// orderer to several. If BFT is not possible then, it writes the reason to notes.
-func (o Ordering) Apply(ctx context.Context, n Node, current Current, steps []chain.Step, notes io.Writer) ([]chain.Step, error) {
+// orderer to several. A threshold that only Raft has asks for Raft, and Apply says so in notes.
+func (o Ordering) Apply(current Current, steps []chain.Step, notes io.Writer) ([]chain.Step, error) {
 	switched := append(slices.Clip(steps), chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT})
 	count := orderersAfter(steps, current.Rules)
 	switch {
@@ -47,12 +47,7 @@ func (o Ordering) Apply(ctx context.Context, n Node, current Current, steps []ch
 			return steps, nil
 		}
 	}
-	late, err := remainingLaggards(ctx, n, current, o.Version, switched)
-	if err != nil || len(late) == 0 {
-		return switched, err
-	}
-	fmt.Fprintf(notes, "%s, since these members could not follow a switch to BFT: %s. When they run and have been updated, switch with peer chain propose --ordering bft\n", usesRaft, late)
-	return steps, nil
+	return switched, nil
 }
 
 // CheckMembers returns an error that names the members that could not follow a change, if it switches the network to BFT. With force
@@ -62,6 +57,23 @@ func (o Ordering) CheckMembers(ctx context.Context, n Node, current Current, c *
 		return nil
 	}
 	return c.checkFollowers(ctx, n, current, "the switch to BFT", o.Version, force)
+}
+
+// CheckRecovery is CheckMembers for a recovery, in which naming the protocol forces the switch. The orderers that it removes do
+// not count, since they may be faulty, and sign nothing more.
+func (o Ordering) CheckRecovery(ctx context.Context, n Node, current Current, c *File) error {
+	if !c.SwitchesToBFT() {
+		return nil
+	}
+	late, err := findLaggards(ctx, n, o.Version)
+	if err != nil {
+		return err
+	}
+
+	removed := IDs(c.Keys(chain.RemoveOrderer))
+	late = slices.DeleteFunc(late, func(l laggard) bool { return slices.Contains(removed, l.peerID) })
+	orderers := slices.Concat(current.Orderers, c.Keys(chain.AddOrderer))
+	return late.refuse("the switch to BFT", orderers, "--ordering bft", o.Protocol == BFT)
 }
 
 // SwitchesToBFT reports whether the orderers use BFT after the change, and did not before.

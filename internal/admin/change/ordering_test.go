@@ -40,7 +40,7 @@ func adding(peers ...byte) (steps []chain.Step) {
 	return steps
 }
 
-// A network that gets several orderers uses BFT where it can, and says why not. Any other network keeps its protocol unless it is asked.
+// A network that gets several orderers uses BFT unless the flags ask for Raft. Any other network keeps its protocol unless it is asked.
 func TestProtocolAfterAChange(t *testing.T) {
 	solo, raft, bft := fourOrderers(keys(9), 1), fourOrderers(keys(9), 1), fourOrderers(keys(9), 1)
 	solo.Orderers, solo.Threshold, bft.BFT = keys(1), 1, true
@@ -51,7 +51,6 @@ func TestProtocolAfterAChange(t *testing.T) {
 		rules     *chain.Rules
 		steps     []chain.Step
 		protocol  string
-		node      mixedNode
 		isBFT     bool
 		threshold int
 		note      string
@@ -60,9 +59,6 @@ func TestProtocolAfterAChange(t *testing.T) {
 		"with Raft":               {rules: solo, steps: adding(2, 3, 4), protocol: Raft, threshold: 3},
 		"with the quorum":         {rules: solo, steps: threshold(3), isBFT: true, threshold: 3},
 		"with another threshold":  {rules: solo, steps: threshold(4), threshold: 4, note: "implies --ordering raft"},
-		"with an old member":      {rules: solo, steps: adding(2, 3, 4), node: mixedNode{old: 7}, threshold: 3, note: id(7) + " has the software old"},
-		"with a dead member":      {rules: solo, steps: adding(2, 3, 4), node: mixedNode{dead: 7}, threshold: 3, note: id(7) + " is down"},
-		"that the change removes": {rules: solo, steps: append(adding(2, 3, 4), step(chain.Exclude, 7)), node: mixedNode{dead: 7}, isBFT: true, threshold: 3},
 		"one is replaced":         {rules: solo, steps: append(adding(2), step(chain.RemoveOrderer, 1)), threshold: 1},
 		"one switches":            {rules: solo, protocol: BFT, isBFT: true, threshold: 1},
 		"Raft grows":              {rules: raft, steps: adding(5, 6, 7, 8), threshold: 5},
@@ -71,7 +67,7 @@ func TestProtocolAfterAChange(t *testing.T) {
 		"BFT grows and says so":   {rules: bft, steps: adding(5), protocol: BFT, isBFT: true, threshold: 4},
 	} {
 		var note strings.Builder
-		steps, err := Ordering{c.protocol, versionBFT}.Apply(t.Context(), c.node, Current{Rules: c.rules}, c.steps, &note)
+		steps, err := Ordering{c.protocol, versionBFT}.Apply(Current{Rules: c.rules}, c.steps, &note)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -84,7 +80,7 @@ func TestProtocolAfterAChange(t *testing.T) {
 		}
 	}
 	for protocol, want := range map[string]string{Raft: "cannot return to Raft", BFT: "uses BFT already"} {
-		if _, err := (Ordering{Protocol: protocol}).Apply(t.Context(), nil, Current{Rules: bft}, nil, nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := (Ordering{Protocol: protocol}).Apply(Current{Rules: bft}, nil, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("--ordering %s in a network with BFT: %v, want %q", protocol, err, want)
 		}
 	}
@@ -101,7 +97,7 @@ func TestSwitchNamesOldMembers(t *testing.T) {
 	}{
 		{mixedNode{}, "", true},
 		{mixedNode{old: 7}, id(7) + " has the software old", true},
-		{mixedNode{dead: 2}, id(2) + " is down", true},
+		{mixedNode{dead: 2}, "", true},
 		{mixedNode{old: 2}, id(2) + " has the software old", false},
 		{mixedNode{old: 5}, id(5) + " has the software old", false},
 	} {
@@ -117,5 +113,41 @@ func TestSwitchNamesOldMembers(t *testing.T) {
 	}
 	if flags := file.flags(); !strings.Contains(flags, "--ordering bft") {
 		t.Errorf("the flags that propose the change again are %s", flags)
+	}
+}
+
+func TestOnlyAMemberThatIsKnownToBeOldCountsAsOld(t *testing.T) {
+	for m, want := range map[*apipb.Member]bool{
+		{Neighbour: true, Protocol: versionBFT - 1}:                    true,
+		{Neighbour: true, Protocol: versionBFT}:                        false,
+		{State: "alive", Software: "grapevine/0.1.0+d6b3c6d.20260101"}: true,
+		{State: "dead", Software: "grapevine/0.1.0"}:                   false,
+		{State: "alive", Software: "grapevine/0.5.0"}:                  false,
+		{State: "alive", Software: "an embedder's program"}:            false,
+	} {
+		if got := isOlder(m, versionBFT); got != want {
+			t.Errorf("%v counts as old: %v", m, got)
+		}
+	}
+}
+
+func TestRecoveryNamesOldMembersAndItsOwnRemedy(t *testing.T) {
+	current := Current{Rules: fourOrderers(keys(9), 1)}
+	toBFT := chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT}
+	file := New(current.Rules, append(adding(5), step(chain.RemoveOrderer, 4), toBFT))
+	for _, c := range []struct {
+		node              mixedNode
+		protocol, refusal string
+	}{
+		{mixedNode{dead: 7}, "", ""},
+		{mixedNode{old: 4}, "", ""},
+		{mixedNode{old: 7}, "", "use --ordering bft"},
+		{mixedNode{old: 7}, BFT, ""},
+		{mixedNode{old: 5}, BFT, "every orderer"},
+	} {
+		err := Ordering{c.protocol, versionBFT}.CheckRecovery(t.Context(), c.node, current, file)
+		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("with %+v the error is %v", c, err)
+		}
 	}
 }

@@ -175,6 +175,9 @@ func (c *File) Notes(r *chain.Rules) (notes []string) {
 	if c.SwitchesToBFT() {
 		notes = append(notes, "the network cannot return to Raft, and peers with older software stay at this block until they are updated")
 	}
+	if usesRaft := !next.BFT && len(next.Orderers) > 1; usesRaft && has(steps, ordererActions...) {
+		notes = append(notes, "the orderers then use Raft, in which one faulty orderer can stop the chain")
+	}
 	if n := len(next.Orderers); next.BFT && n > 1 && n < 4 && has(steps, ordererActions...) {
 		notes = append(notes, "fewer than 4 orderers tolerate no orderer that is malicious, or is restored from an old copy")
 	}

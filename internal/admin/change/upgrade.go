@@ -6,7 +6,6 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/text/errkind"
 )
 
 // UpgradeSteps returns the steps by which a network gets its first administrators. They replace the orderer's key.
@@ -31,10 +30,10 @@ func UpgradeSteps(a genesis.Administrators, r *chain.Rules) []chain.Step {
 }
 
 // CheckUpgrade returns an error that names the members that could not follow an upgrade, which needs the given protocol version.
-func CheckUpgrade(ctx context.Context, n Node, current Current, protocol uint32) error {
-	late, err := findLaggards(ctx, n, current, protocol)
-	if err != nil || len(late) == 0 {
+func CheckUpgrade(ctx context.Context, n Node, protocol uint32, force bool) error {
+	late, err := findLaggards(ctx, n, protocol)
+	if err != nil {
 		return err
 	}
-	return errkind.Refusedf("these members could not follow the upgrade: %s. Start and update them first; or use --force, and they continue when they have been updated", late)
+	return late.refuse("the upgrade", nil, "--force", force)
 }

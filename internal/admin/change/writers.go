@@ -16,7 +16,7 @@ func (c *File) isFirstOfWriters(r *chain.Rules) bool {
 }
 
 // CheckWriters returns an error that names the members that could not follow the first change of the writers, which needs the given protocol
-// version. With force only orderers with older software count. Later changes are not checked: a member that is down must not delay the
+// version. With force only orderers with older software count. Later changes are not checked: an old member must not delay the
 // removal of a leaked key.
 func (c *File) CheckWriters(ctx context.Context, n Node, current Current, protocol uint32, force bool) error {
 	if !c.isFirstOfWriters(current.Rules) {

@@ -22,7 +22,7 @@ func TestFirstChangeOfWritersNamesOldMembers(t *testing.T) {
 	}{
 		{open, chain.Step{Action: chain.AddWriter}, mixedNode{}, "", true},
 		{open, chain.Step{Action: chain.AddWriter}, mixedNode{old: 7}, id(7) + " has the software old", true},
-		{open, chain.Step{Action: chain.SetWriteAccess, Value: chain.WriteListed}, mixedNode{dead: 7}, id(7) + " is down", true},
+		{open, chain.Step{Action: chain.SetWriteAccess, Value: chain.WriteListed}, mixedNode{dead: 7}, "", true},
 		{open, chain.Step{Action: chain.AddWriter}, mixedNode{old: 2}, id(2) + " has the software old", false},
 		{open, chain.Step{Action: chain.SetMaxBlockTxs, Value: 5}, mixedNode{old: 2}, "", true},
 		{&listed, chain.Step{Action: chain.RemoveWriter, Key: block.PublicKey{1}}, mixedNode{old: 7, dead: 2}, "", true},

@@ -86,7 +86,24 @@ func readState(ctx context.Context, p Peer) state {
 		s.lines.add(Warn, "peer", "its files", "it does not run",
 			"the end of its log says why; correct that and what the other lines report, and then start it")
 	}
+
+	if areRulesKnown := saved != nil || s.status != nil; areRulesKnown {
+		s.describeOrdering()
+	}
 	return s
+}
+
+// describeOrdering names the protocol of several orderers. Raft is no fault, since the administrators may have chosen it.
+func (s *state) describeOrdering() {
+	if len(s.rules.Orderers) == 1 {
+		return
+	}
+
+	protocol := "Raft, in which one faulty orderer can stop the chain"
+	if s.rules.BFT {
+		protocol = "BFT"
+	}
+	s.lines.pass("chain", "its orderers", "they use "+protocol)
 }
 
 // judgeMissingLedger reports a home that has been used, and has no ledger. No lock shows then whether its peer runs.

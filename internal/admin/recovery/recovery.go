@@ -39,6 +39,9 @@ type Options struct {
 	Trust     block.Tip         // block with which the chain continues, if the members have different ones
 	Ordering  *change.Ordering  // protocol of the next orderers; nil: that of the present ones
 
+	// CertificateVersion is the lowest protocol version of peers that sign results.
+	CertificateVersion uint32
+
 	File string // holds the state; empty: a file in Dir, named after the lost set of orderers
 	Dir  string
 
@@ -46,7 +49,7 @@ type Options struct {
 	// FirstAdministrators returns the administrators for a network that has none, and those of their keys that are at hand.
 	FirstAdministrators func() (genesis.Administrators, []change.Key, error)
 	Confirmed           bool      // the caller vouches for first administrators whose keys are not at hand
-	Progress            io.Writer // gets a line if Run waits long, or if the next orderers cannot use BFT
+	Progress            io.Writer // gets a line if Run waits long, and warnings
 }
 
 // Result is the outcome of Run.
@@ -111,6 +114,10 @@ func Run(ctx context.Context, given []Member, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.state.Change.WarnOfCertifiers(ctx, c.informants[0], c.current, c.CertificateVersion, c.Progress); err != nil {
+		fmt.Fprintf(c.Progress, "warning: it was not tested whether results stay provable: %v\n", err) // advice must not stop a recovery
+	}
+
 	res.Current, res.Network, res.State, res.Tip = c.current, c.current.Network, c.state, c.informants[0].status.Height
 	if len(c.Keys) == 0 {
 		return res, nil
@@ -321,15 +328,14 @@ func (c *coordinator) begin(ctx context.Context) error {
 	return c.state.Change.AwaitOrderers(ctx, c.censusView(), c.current, c.Progress)
 }
 
-// withOrdering adds the switch to BFT to steps, if Options.Ordering has it. Members that are away do not prevent a switch that the
-// administrators ask for: many may be lost with the orderers.
+// withOrdering adds the switch to BFT to steps, if Options.Ordering has it.
 func (c *coordinator) withOrdering(ctx context.Context, steps []chain.Step) ([]chain.Step, error) {
 	if c.Ordering == nil {
 		return steps, nil
 	}
-	steps, err := c.Ordering.Apply(ctx, c.informants[0], c.current, steps, c.Progress)
+	steps, err := c.Ordering.Apply(c.current, steps, c.Progress)
 	if err != nil {
 		return nil, err
 	}
-	return steps, c.Ordering.CheckMembers(ctx, c.informants[0], c.current, change.New(c.current.Rules, steps), c.Ordering.Protocol == change.BFT)
+	return steps, c.Ordering.CheckRecovery(ctx, c.informants[0], c.current, change.New(c.current.Rules, steps))
 }

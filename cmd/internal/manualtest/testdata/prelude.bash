@@ -93,9 +93,6 @@ ready() {
 # reports NAME TEXT succeeds if the peer's status contains the text.
 reports() { [[ $(peer status --api "${api[$1]}" | tr -s ' \n' ' ') == *"$2"* ]]; }
 
-# lists ID succeeds if alice has the membership record of a peer.
-lists() { [[ $(peer members -o json) == *"$1"* ]]; }
-
 # commit NAME… commits a transaction, and waits until the named peers have it. It leaves the ID in TX.
 commit() {
 	local name

@@ -10,7 +10,6 @@ follow docs/rules.md#changing-the-rules 2
 join frank
 peer chain propose --admit "$FRANK" --key alice-administrator.key --submit
 ready frank
-eventually lists "$FRANK" # with a member whose software is unknown, the orderers would use Raft
 follow docs/orderers.md#several-orderers 1
 commit alice bob carol dave
 observe docs/orderers.md#several-orderers 2

@@ -43,6 +43,7 @@ type stateComparison struct {
 	judge   *outcomes.Judge
 	dir     string // of the results; "": none
 	seed    uint64
+	history results.History // owned by run
 
 	lastVerdict atomic.Pointer[divergence.Verdict]  // nil: there has been no comparison
 	conviction  atomic.Pointer[outcomes.Conviction] // the judge's, once it is applied
@@ -74,6 +75,9 @@ func (c *stateComparison) run(ctx context.Context) error {
 		}
 		if claim, changed := core.Publish(time.Now(), members, height, own); changed {
 			if err := errors.Join(c.host.SetReservedTag(resultsTag, claim), c.host.SetReservedTag(stateTag, divergence.Short(claim))); err != nil {
+				return err
+			}
+			if err := c.publishHistory(); err != nil {
 				return err
 			}
 		}

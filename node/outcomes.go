@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"strconv"
 
 	"grapevine/block"
 	"grapevine/internal/app/certificate"
@@ -37,4 +38,16 @@ func openOutcomes(n *Node) error {
 	n.prover = outcomes.NewProver(replica, collector, judge)
 	n.comparison.judge = judge
 	return n.comparison.restoreVerdict()
+}
+
+// historyTag is the key of the tag with the height from which a peer has all results.
+const historyTag = ReservedTagPrefix + "history"
+
+// publishHistory tells administrators which results this peer could sign as an orderer.
+func (c *stateComparison) publishHistory() error {
+	first, _ := c.history.First(c.results) // whoever asks for results gets the error
+	if first == 0 {
+		return nil
+	}
+	return c.host.SetReservedTag(historyTag, strconv.FormatUint(first, 10))
 }

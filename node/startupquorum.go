@@ -43,7 +43,9 @@ type startupWait struct {
 	hasNeverVoted  bool
 	aloneFile      string // shows that the orderer has once waited for other peers, and none has connected
 
+	replaced    replacedOrderers
 	hasBegun    bool
+	beganAlone  bool      // at the start, the home had a chain and knew no other peer
 	listenUntil time.Time // no quorum counts before this time
 }
 
@@ -92,10 +94,15 @@ func (s *startupWait) wait(now time.Time, height uint64) error {
 	s.quorum.Byzantine = rules.BFT
 	s.quorum.TipTime = time.Unix(0, n.ledger.Tip().TimeNano)
 
+	if err := s.replaced.update(n.ledger); err != nil {
+		return err
+	}
+	s.quorum.NoKnownPeers = s.beganAlone || s.isOnlySurvivor(height)
+
 	// A key that has never voted cannot contradict itself, so a new network need not wait for its plain members.
 	ordersByBFT := rules.BFT && hasSeveralOrderers && rules.IsOrderer(n.key)
 	needsOnlyOrderers := s.isReplica && s.hasNeverVoted && ordersByBFT
-	members := n.quorumMembers(needsOnlyOrderers)
+	members := n.quorumMembers(needsOnlyOrderers, s.replaced.peers)
 
 	// Only an orderer may conclude from silence that it is alone.
 	if s.quorum.NoKnownPeers && len(members) == 0 && !n.isOrderer() {
@@ -114,13 +121,10 @@ func (s *startupWait) wait(now time.Time, height uint64) error {
 // begin decides how a home waits that knows no other peer.
 func (s *startupWait) begin(now time.Time, height uint64) {
 	n := s.node
-	tip := n.ledger.Tip().Height
 	knowsNobody := !n.host.HasPeersToDial() && len(n.host.Expected()) == 0
 
-	// With a complete ledger it may be the network's only peer. A crash may leave the ledger one block behind the lock.
-	isLedgerComplete := tip > 0 && height <= tip+1
-	s.quorum.NoKnownPeers = isLedgerComplete && knowsNobody && !s.markListsPeers
-	if _, err := os.Stat(s.aloneFile); err == nil && s.quorum.NoKnownPeers {
+	s.beganAlone = knowsNobody && s.mayBeOnlyPeer(height)
+	if _, err := os.Stat(s.aloneFile); err == nil && s.beganAlone {
 		s.quorum.Alone = true
 	}
 
@@ -128,6 +132,20 @@ func (s *startupWait) begin(now time.Time, height uint64) {
 	if s.isBare && knowsNobody {
 		s.listenUntil = now.Add(redialTime)
 	}
+}
+
+// mayBeOnlyPeer reports whether the home's files suffice to continue the chain without other peers.
+func (s *startupWait) mayBeOnlyPeer(height uint64) bool {
+	tip := s.node.ledger.Tip().Height
+	isLedgerComplete := tip > 0 && height <= tip+1 // a crash may leave the ledger one block behind the lock
+	return isLedgerComplete && !s.markListsPeers
+}
+
+// isOnlySurvivor reports whether this is the only orderer, and a recovery has removed all peers that it knows.
+func (s *startupWait) isOnlySurvivor(height uint64) bool {
+	n := s.node
+	isOnlyOrderer := n.ledger.State().SoloSince(n.key) > 0
+	return isOnlyOrderer && s.mayBeOnlyPeer(height) && s.replaced.areAllKnownPeers(n.host)
 }
 
 // saveAlone records that no peer has connected, so that the next start does not wait again.
@@ -138,7 +156,7 @@ func (s *startupWait) saveAlone() {
 	}
 
 	log := s.node.cfg.Logger
-	log.Warn("the orderer signs alone: no other peer has come, and its home has never known one")
+	log.Warn("the orderer signs alone: no other peer has come, and its home expects none")
 	if err != nil {
 		log.Warn("cannot save that the orderer is alone", "err", err)
 	}
@@ -189,8 +207,8 @@ func (v *view) reportedHeights() map[string]uint64 {
 }
 
 // quorumMembers returns the members that are known or expected to exist, for the startup quorum.
-// With onlyOrderers, no other member is expected.
-func (v *view) quorumMembers(onlyOrderers bool) (list []ordering.Member) {
+// With onlyOrderers, no other member is expected. A replaced orderer can complete the majority, but never prevents it.
+func (v *view) quorumMembers(onlyOrderers bool, replaced map[wire.PeerID]bool) (list []ordering.Member) {
 	rules := v.rules()
 	expected := map[wire.PeerID]bool{}
 	for _, p := range v.host.Expected() {
@@ -203,9 +221,13 @@ func (v *view) quorumMembers(onlyOrderers bool) (list []ordering.Member) {
 
 	for _, m := range v.host.Members() {
 		mayBeReachable := m.Neighbour || m.State == "alive" || m.State == "suspect"
+		if replaced[m.Peer] {
+			mayBeReachable = m.Neighbour
+		}
 		if m.Peer == v.host.ID() || !mayBeReachable {
 			continue
 		}
+		mayHaveAbandonedBlocks := replaced[m.Peer] && m.Height > v.ledger.Tip().Height
 
 		// A member counts as named even if it connected before the ledger had the rules that name it. Otherwise a single
 		// named member, which may be faulty, could decide.
@@ -219,14 +241,16 @@ func (v *view) quorumMembers(onlyOrderers bool) (list []ordering.Member) {
 			Height:   m.Height,
 			Ahead:    m.ClockOffset,
 			Named:    m.Selected || isNamedByRules,
-			Expected: expected[m.Peer],
+			Expected: expected[m.Peer] && !mayHaveAbandonedBlocks,
 		})
 		delete(expected, m.Peer)
 	}
 
 	// The remaining expected members are unreachable, and count as missing.
 	for _, p := range slices.Sorted(maps.Keys(expected)) {
-		list = append(list, ordering.Member{Name: p.Short(), Expected: true})
+		if !replaced[p] {
+			list = append(list, ordering.Member{Name: p.Short(), Expected: true})
+		}
 	}
 	return list
 }

@@ -65,7 +65,7 @@ type StartupQuorum struct {
 	Listed bool
 	// Alone is set if the network has no other peers. Then the orderer does not wait.
 	Alone bool
-	// NoKnownPeers is set if this home has a chain, but has never known another peer. The orderer then waits for listenTime.
+	// NoKnownPeers is set if this home has a chain, but expects no other peer. The orderer then waits for listenTime.
 	// If no peer connects, Wait sets Alone.
 	NoKnownPeers bool
 	// Degree is the number of members that the orderer connects to in a network with at least twice as many members. In a
@@ -252,13 +252,13 @@ func (q *StartupQuorum) checkEnough(a answers, partialMesh bool) error {
 	return nil
 }
 
-// listen is Wait for an orderer that has never known another peer, as long as none connects.
+// listen is Wait for an orderer that expects no other peer, as long as none connects.
 func (q *StartupQuorum) listen(now time.Time) error {
 	if q.listeningSince.IsZero() {
 		q.listeningSince = now
 	}
 	if now.Sub(q.listeningSince) < listenTime {
-		return fmt.Errorf("this home has never known another peer: it listens for one for %v, and then signs alone", listenTime)
+		return fmt.Errorf("this home expects no other peer: it listens for one for %v, and then signs alone", listenTime)
 	}
 	q.reached, q.Alone = true, true
 	return nil

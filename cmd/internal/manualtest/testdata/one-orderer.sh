@@ -35,10 +35,6 @@ peer restore mnt/backup/alice --home alice
 peer start --home alice
 ready alice
 
-# Bob will replace alice as the orderer. Before he signs, he needs a quorum of the peers in his neighbours file, counting himself.
-# Alice will be down, so the file must list dave.
-eventually grep -q "$(id --home dave)" bob/neighbours
-
 # Only dave gets block 2, and is down when the lock is reset: the manual warns against that.
 stop bob
 commit alice dave
@@ -49,11 +45,8 @@ peer start --home bob
 peer start --home alice --reset-lock --alone --bootstrap "$(address bob)"
 ready alice
 commit alice bob
-peer start --home dave
+peer start --home dave --bootstrap "$(address alice),$(address bob)"
 for name in alice bob dave; do eventually reports "$name" halted; done
-
-# Bob and dave may discover each other only through alice, so they must connect before she stops.
-eventually reports bob 'neighbours 2'
 
 # The administrator continues the branch of alice and bob, and dave gives up his block.
 observe docs/emergencies.md#a-network-that-has-halted 1

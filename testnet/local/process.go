@@ -12,7 +12,6 @@ import (
 	"os/exec"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -62,26 +61,16 @@ func fromStat(pid int, stat []byte) (Process, error) {
 	return Process{pid, fields[19] + " ticks after boot " + strings.TrimSpace(string(boot))}, nil
 }
 
-// fromPS runs ps, on systems without /proc.
-func fromPS(pid int) (Process, error) {
-	out, err := exec.Command("ps", "-o", "state=,lstart=", "-p", strconv.Itoa(pid)).Output()
-	state, started, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
-	if errors.As(err, new(*exec.ExitError)) || strings.HasPrefix(state, "Z") {
-		return Process{}, nil
-	}
-	if err != nil {
-		return Process{}, fmt.Errorf("looking at process %d: %w", pid, err)
-	}
-	return Process{pid, strings.TrimSpace(started)}, nil
-}
-
 // Running says whether the process still runs.
 func (p Process) Running() (bool, error) {
 	if p.PID == 0 {
 		return false, nil
 	}
 	now, err := identify(p.PID)
-	return err == nil && now == p, err
+	if err != nil {
+		return false, err
+	}
+	return now == p || isLocalFormOf(p.Started, now.Started), nil
 }
 
 // signal sends a signal, unless the process has ended. It opens the handle first and checks the

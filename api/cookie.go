@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/durable"
 	"grapevine/internal/client/apiconn"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 )
 
@@ -43,7 +43,7 @@ func writeCookie(dir, addr string) (cookie, error) {
 
 // remove deletes the cookie file.
 func (c cookie) remove() error {
-	if err := os.Remove(c.path); c.path != "" && !errors.Is(err, fs.ErrNotExist) {
+	if err := diskwatch.Remove(c.path); c.path != "" && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

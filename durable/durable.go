@@ -66,7 +66,7 @@ func (s Steps) Open(path string, content []byte, mode fs.FileMode) (*os.File, er
 
 // OpenFilled is like Open, but calls fill to write the content. So the content need not be in memory at once.
 func (s Steps) OpenFilled(path string, fill func(io.Writer) error, mode fs.FileMode) (*os.File, error) {
-	file, err := os.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_RDWR|syscall.O_NOFOLLOW, mode)
+	file, err := diskwatch.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_RDWR|syscall.O_NOFOLLOW, mode)
 	if err != nil {
 		return nil, err
 	}
@@ -79,11 +79,11 @@ func (s Steps) OpenFilled(path string, fill func(io.Writer) error, mode fs.FileM
 // Create writes a new file. If the file exists, Create does not change the file, and the error matches fs.ErrExist. If
 // there are concurrent calls for the same path, only one of them succeeds.
 func (s Steps) Create(path string, content []byte, mode fs.FileMode) error {
-	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
+	file, err := diskwatch.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(file.Name())
+	defer diskwatch.Remove(file.Name())
 	if err := file.Chmod(mode); err != nil {
 		return errors.Join(err, file.Close())
 	}
@@ -104,6 +104,9 @@ func (s Steps) commitFile(file *os.File, path string, fill func(io.Writer) error
 		err = s.Do(StepSync, file.Sync)
 	}
 	if err == nil {
+		err = diskwatch.Check(path) // again, since writing may have taken long
+	}
+	if err == nil {
 		err = s.Do(StepName, func() error { return setName(file.Name(), path) })
 	}
 	if err == nil {
@@ -115,6 +118,9 @@ func (s Steps) commitFile(file *os.File, path string, fill func(io.Writer) error
 // Rename durably renames a file or directory within its parent directory. Its content must already be synced.
 func (s Steps) Rename(from, to string) error {
 	defer diskwatch.Begin(to)()
+	if err := diskwatch.Check(to); err != nil {
+		return err
+	}
 	if err := s.Do(StepName, func() error { return os.Rename(from, to) }); err != nil {
 		return err
 	}
@@ -124,6 +130,9 @@ func (s Steps) Rename(from, to string) error {
 // MkdirAll durably creates a directory and its missing parents. If the directory exists, MkdirAll still syncs the parent
 // directory, since the process that has created the directory may have crashed before it could sync the parent.
 func (s Steps) MkdirAll(dir string, mode fs.FileMode) error {
+	if err := diskwatch.Check(dir); err != nil {
+		return err
+	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err

@@ -14,12 +14,12 @@ func TestBackupKeepsTheJournalThatTheHomeHasLost(t *testing.T) {
 	r := start(t, cfg)
 	r.grow(t, 1)
 	r.backUp(t, dir)
+	r.stop()
 	before, path := tree(t, dir), filepath.Join(cfg.Dir, homefile.Journal)
 	must(t, os.RemoveAll(path))
-	_, err := Backup(t.Context(), cfg, dir, BackupOptions{Chain: r.Chain()})
+	_, err := Backup(t.Context(), cfg, dir, BackupOptions{})
 	if wantError(t, err, ErrInvalid, path, "missing"); tree(t, dir) != before {
 		t.Error("the backup has changed")
 	}
-	r.stop()
 	start(t, cfg).backUp(t, dir)
 }

@@ -3,13 +3,13 @@ package ledger
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/diskwatch"
 )
 
 // backfillSuffix is the end of the name of a span's directory while the span is being backfilled.
@@ -61,7 +61,7 @@ func (d *directory) adoptBackfilled(first uint64) error {
 func (d *directory) removeBackfilled() error {
 	all, err := dirglob.Match(d.dir, "*"+backfillSuffix)
 	for _, path := range all {
-		err = errors.Join(err, os.RemoveAll(path))
+		err = errors.Join(err, diskwatch.RemoveAll(path))
 	}
 	return err
 }

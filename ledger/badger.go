@@ -131,6 +131,9 @@ func (s *badgerStore) resize(l block.Limits) error {
 		return nil
 	}
 	defer diskwatch.Begin(s.dir)()
+	if err := diskwatch.Check(s.dir); err != nil {
+		return err
+	}
 	err := s.log.limitRetries(s.db.Close)
 	if err != nil || isVerified {
 		err = errors.Join(err, s.unverified.close())
@@ -275,6 +278,9 @@ func (s *badgerStore) commit(writes []write) error {
 		return err
 	}
 	defer diskwatch.Begin(s.dir)()
+	if err := diskwatch.Check(s.dir); err != nil {
+		return err
+	}
 	if err := s.checkSpace(); err != nil {
 		return err
 	}
@@ -361,6 +367,11 @@ var errStillOpen = errors.New("the store stays open")
 // too little disk space for that, close returns an error and leaves the files as after a crash. The
 // next start then recovers the database from the logs.
 func (s *badgerStore) close() error {
+	// Badger creates and deletes files by their paths when it closes, and these may be another ledger's by now.
+	if err := diskwatch.Check(s.dir); err != nil {
+		return errors.Join(err, s.unverified.close())
+	}
+
 	s.log.takeError() // ignore earlier errors, for example of a read
 	if free, err := s.freeSpace(s.dir); err == nil && free < s.closeSpace {
 		return fmt.Errorf("%w: %d MiB are free below %s, and closing cleanly needs %d: make room; the next start recovers the ledger from its logs",

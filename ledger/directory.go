@@ -174,6 +174,10 @@ func (d *directory) list() (firsts []uint64, base uint64, err error) {
 }
 
 func (d *directory) open(first uint64, newest bool) (store, error) {
+	if err := diskwatch.Check(d.dir); err != nil {
+		return nil, err
+	}
+
 	open := d.openOlder
 	if newest {
 		open = d.openNewest
@@ -208,7 +212,7 @@ func (d *directory) create(first uint64, l block.Limits, content []write) (store
 // write writes a database with the given content. The directory gets its name when all files in it are durable.
 func (d *directory) write(path string, l block.Limits, content []write) error {
 	unfinished := path + unfinishedSuffix
-	if err := os.RemoveAll(unfinished); err != nil {
+	if err := diskwatch.RemoveAll(unfinished); err != nil {
 		return err
 	}
 	rules := *d.rules
@@ -243,7 +247,7 @@ func commitParts(s interface{ commit([]write) error }, writes []write) error {
 func removeMatching(dir, pattern string) error {
 	paths, err := dirglob.Match(dir, pattern)
 	for _, path := range paths {
-		err = errors.Join(err, os.Remove(path))
+		err = errors.Join(err, diskwatch.Remove(path))
 	}
 	return err
 }
@@ -278,7 +282,7 @@ func (d *directory) remove(first uint64) error {
 	if err := durable.Rename(path, path+deletedSuffix); err != nil {
 		return err
 	}
-	return os.RemoveAll(path + deletedSuffix)
+	return diskwatch.RemoveAll(path + deletedSuffix)
 }
 
 // removeOldest replaces the database in the ledger's own directory by one that has only the metadata. So earlier software still finds a
@@ -334,7 +338,7 @@ func (d *directory) removeOldFiles() error {
 		}
 		for _, path := range paths {
 			d.values.forget(path)
-			if err := os.Remove(path); err != nil {
+			if err := diskwatch.Remove(path); err != nil {
 				return err
 			}
 		}
@@ -359,7 +363,7 @@ func (d *directory) removeRemains() error {
 		if !isRemains || !isSpanName(name) && !isBase && name != placeholderName {
 			continue
 		}
-		if err := os.RemoveAll(filepath.Join(d.dir, e.Name())); err != nil {
+		if err := diskwatch.RemoveAll(filepath.Join(d.dir, e.Name())); err != nil {
 			return err
 		}
 	}

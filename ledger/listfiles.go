@@ -16,6 +16,7 @@ import (
 
 	"grapevine/durable"
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/diskwatch"
 )
 
 // listFile names a file with the transaction IDs of consecutive blocks, one TxList for each block.
@@ -79,7 +80,7 @@ func (d listDirectory) write(f listFile, content []byte) error {
 	return durable.Replace(d.path(f), binary.BigEndian.AppendUint32(content, crc32.ChecksumIEEE(content)), 0o600)
 }
 
-func (d listDirectory) remove(f listFile) error { return os.Remove(d.path(f)) }
+func (d listDirectory) remove(f listFile) error { return diskwatch.Remove(d.path(f)) }
 
 // removeUnfinished deletes the files whose writing a crash has interrupted.
 func (d listDirectory) removeUnfinished() error {

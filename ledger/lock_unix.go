@@ -11,12 +11,14 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"grapevine/internal/files/homefile"
 )
 
 // lockFileName is the name of the file that a process locks while it has a ledger open. Badger locks only the directory. On
 // a network file system (NFS), the lock of a directory excludes only processes on the same machine, but the lock of a file
 // excludes processes on all machines. The file remains after Close. It names the process that opened the ledger last.
-const lockFileName = "process.lock"
+const lockFileName = homefile.LedgerLock
 
 // lockLedger acquires a shared or exclusive lock of a ledger. The error matches ErrHeld if another process has a conflicting
 // lock.

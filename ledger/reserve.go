@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/diskwatch"
 )
 
 // reserveStep is the minimum number of bytes that are reserved at once (a guess). So most commits
@@ -58,7 +59,7 @@ func (c *reservation) extend(name string, bytes int64) error {
 		c.written += bytes
 		return nil
 	}
-	f, err := os.OpenFile(name, os.O_RDWR, 0)
+	f, err := diskwatch.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}

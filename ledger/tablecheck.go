@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"grapevine/internal/files/diskwatch"
 	"grapevine/ledger/internal/badgerfiles"
 )
 
@@ -98,7 +99,7 @@ func (c *tableCheck) verify(method func(*badgerfiles.Tables, []byte) error, key 
 // fail records the error of a table.
 func (c *tableCheck) fail(err error) {
 	if table, ok := errors.AsType[*badgerfiles.TableError](err); ok && c.failure.Load() == nil {
-		os.WriteFile(table.Path+markSuffix, nil, 0o600) // without the mark, the next start finds the damage later
+		diskwatch.WriteFile(table.Path+markSuffix, nil, 0o600) // without the mark, the next start finds the damage later
 	}
 	err = corruptError(c.dir, err)
 	c.failure.CompareAndSwap(nil, &err)

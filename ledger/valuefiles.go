@@ -13,6 +13,7 @@ import (
 
 	"grapevine/durable"
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/ledger/internal/badgerfiles"
 )
 
@@ -194,7 +195,7 @@ func (d *directory) storeBase(base uint64) error {
 	}
 	for _, other := range old {
 		if other != path {
-			err = errors.Join(err, os.Remove(other))
+			err = errors.Join(err, diskwatch.Remove(other))
 		}
 	}
 	return err
@@ -207,7 +208,7 @@ func (v *valueFiles) empty(file valueFile) error {
 	if file.first == 0 && file.bytes <= pageBytes { // it was emptied before
 		return nil
 	}
-	f, err := os.OpenFile(file.path, os.O_RDWR, 0)
+	f, err := diskwatch.OpenFile(file.path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
@@ -239,7 +240,7 @@ func (d *directory) removeEmptied(first uint64) error {
 	}
 	for _, f := range files {
 		d.values.forget(f.path)
-		if err := os.Remove(f.path); err != nil {
+		if err := diskwatch.Remove(f.path); err != nil {
 			return err
 		}
 	}

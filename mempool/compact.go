@@ -4,8 +4,9 @@ import (
 	"errors"
 	"io/fs"
 	"iter"
-	"os"
 	"slices"
+
+	"grapevine/internal/files/diskwatch"
 )
 
 // compactJournal deletes segments of the journal that are no longer needed. It is called after transactions were removed
@@ -30,7 +31,7 @@ func (j *journal) release(freed map[*segment]int64) {
 
 // deleteFile deletes a segment that is not needed. It only logs an error, since the next start deletes such files.
 func (j *journal) deleteFile(path string) {
-	if err := j.steps.Do("delete segment", func() error { return os.Remove(path) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := j.steps.Do("delete segment", func() error { return diskwatch.Remove(path) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		j.log.Warn("journal segment not deleted, the next start does", "path", path, "err", err)
 	}
 }

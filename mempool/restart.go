@@ -2,11 +2,11 @@ package mempool
 
 import (
 	"context"
-	"os"
 	"slices"
 	"time"
 
 	"grapevine/durable"
+	"grapevine/internal/files/diskwatch"
 )
 
 const (
@@ -54,7 +54,7 @@ func (p *Pool) restartJournal() error {
 	file, size, err := j.create(head{genesis: j.genesis, number: number, base: number}, slices.Values(entries))
 	if err != nil {
 		for _, path := range []string{j.path(number), j.path(number) + durable.Unfinished} {
-			os.Remove(path) // frees the space, since the disk may be full
+			diskwatch.Remove(path) // frees the space, since the disk may be full
 		}
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
 	"grapevine/p2p"
@@ -41,6 +42,9 @@ func (n *Node) openDir() error {
 	if err := durable.MkdirAll(n.cfg.Dir, 0o755); err != nil {
 		return fmt.Errorf("creating the data directory: %w", err)
 	}
+	if err := n.holdHome(); err != nil {
+		return fmt.Errorf("opening the data directory: %w", err)
+	}
 	for _, name := range []string{ledgerDir, journalDir, resultsDir, p2p.IncarnationFile} {
 		if _, err := os.Lstat(n.path(name)); errors.Is(err, fs.ErrNotExist) {
 			n.missingAtStart = append(n.missingAtStart, name)
@@ -50,7 +54,7 @@ func (n *Node) openDir() error {
 		return err
 	}
 	for _, name := range n.missingAtStart {
-		if err := os.RemoveAll(n.path(name) + removedSuffix); err != nil {
+		if err := diskwatch.RemoveAll(n.path(name) + removedSuffix); err != nil {
 			return fmt.Errorf("removing files of an earlier failed start: %w", err)
 		}
 	}
@@ -83,6 +87,9 @@ func (n *Node) removeCreated() error {
 	if n.ledger == nil || !slices.Contains(n.missingAtStart, ledgerDir) {
 		return nil
 	}
+	if n.disk.Check() != nil { // the files at these paths are no longer this node's
+		return nil
+	}
 	release, err := ledger.Hold(n.path(ledgerDir))
 	if err != nil {
 		return nil // another process has opened the ledger
@@ -94,7 +101,7 @@ func (n *Node) removeCreated() error {
 		if _, statErr := os.Lstat(path); errors.Is(statErr, fs.ErrNotExist) {
 			continue
 		}
-		err = errors.Join(err, durable.Rename(path, path+removedSuffix), os.RemoveAll(path+removedSuffix))
+		err = errors.Join(err, durable.Rename(path, path+removedSuffix), diskwatch.RemoveAll(path+removedSuffix))
 	}
 	if err = errors.Join(err, release()); err != nil {
 		return fmt.Errorf("removing the files of the failed start: %w", err)

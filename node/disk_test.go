@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,7 +21,8 @@ import (
 )
 
 // If the disk fails, the node logs the failure before its consequences, and ends with that error, although Badger
-// retries its writes forever. The test simulates the failure by moving the ledger's directory away.
+// retries its writes forever. The test simulates the failure by a link to itself in place of the ledger's directory, so
+// that every access fails, and none shows that the ledger has gone.
 func TestNodeEndsWhenDiskFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log testkit.Buffer // Badger still logs after the node's end
@@ -33,21 +35,22 @@ func TestNodeEndsWhenDiskFails(t *testing.T) {
 		defer w.net.Close()
 		w.submit(0, w.tx("before"))
 		w.waitFor(5*time.Second, "the first block is committed", func() bool { return w.nodes[0].Tip().Height == 1 })
-		if err := os.Rename(dir, dir+"-gone"); err != nil {
-			t.Fatal(err)
-		}
+		synctest.Wait()
+		testkit.NoError(t, os.Rename(dir, dir+"-gone"))
+		testkit.NoError(t, os.Symlink(dir, dir))
 		begun := time.Now()
 		w.submit(0, w.tx("after"))
 		err := <-w.processes[0].Ended
 		testkit.AtMost(t, "time until the node ends", time.Since(begun), 15*time.Second)
-		if err == nil || !strings.Contains(err.Error(), "no such file") {
-			t.Errorf("the node ended with %v, want the missing directory", err)
+		if err == nil || !strings.Contains(err.Error(), syscall.ELOOP.Error()) {
+			t.Errorf("the node ended with %v, want the disk's error", err)
 		}
 		logged := log.String()
 		first, retries, end := strings.Index(logged, "node fails, and ends"), strings.Index(logged, "retrying"), strings.Index(logged, "node stopped")
 		if first < 0 || end < first || retries >= 0 && retries < first || !strings.Contains(logged[first:], "committing height 2") {
 			t.Errorf("the log is\n%s\nwant the cause before its consequences", logged)
 		}
+		testkit.NoError(t, os.Remove(dir))
 		if err := os.Rename(dir+"-gone", dir); err != nil {
 			t.Fatal(err)
 		}

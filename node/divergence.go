@@ -17,6 +17,7 @@ import (
 	"grapevine/internal/app/execution"
 	"grapevine/internal/app/outcomes"
 	"grapevine/internal/app/results"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -293,7 +294,7 @@ func writeFinding(dir string, f divergence.Finding) error {
 	if f != (divergence.Finding{}) {
 		return durable.Replace(path, fmt.Appendf(nil, findingFormat, f.First, f.Differing, f.Members), 0o644)
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := diskwatch.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return durable.SyncDir(dir)

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"grapevine/durable"
 	"grapevine/internal/files/diskwatch"
+	"grapevine/internal/files/homelock"
 	"grapevine/mempool"
 )
 
@@ -28,18 +30,29 @@ func (n *Node) watchDisk() error {
 	return nil
 }
 
+// holdHome shows to other processes that the data directory is in use, and makes the node end if it leaves its path.
+func (n *Node) holdHome() error {
+	release, err := homelock.Hold(n.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	n.closers = append(n.closers, release)
+	return n.disk.Pin(".")
+}
+
 // diskError is the error of a submission while the disk does not answer. It matches mempool.ErrJournal, after which clients retry.
 type diskError struct{ error }
 
 func (diskError) Is(target error) bool { return target == mempool.ErrJournal }
 
-// damageInterval is the interval at which a node asks its ledger whether it has found damage.
+// damageInterval is the interval at which a node looks for a lost home, and for damage that its ledger has found.
 const damageInterval = time.Second
 
-// awaitDamage returns an error if the ledger finds damage for which it would have refused the start, had it read its whole index then.
-func (v *view) awaitDamage(ctx context.Context) error {
+// awaitDamage returns an error if the home is lost, or if the ledger finds damage for which it would have refused the start, had it
+// read its whole index then.
+func (n *Node) awaitDamage(ctx context.Context) error {
 	for ticks := time.Tick(damageInterval); await(ctx, ticks); {
-		if err := v.ledger.Damaged(); err != nil {
+		if err := cmp.Or(n.disk.Check(), n.ledger.Damaged()); err != nil {
 			return err
 		}
 	}

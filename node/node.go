@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -180,6 +181,11 @@ func (n *Node) openLedger() error {
 	l.SetKeep(n.cfg.Keep)
 	n.closers = append(n.closers, l.Close)
 
+	// The directory of a ledger on its own volume stays when its files are deleted.
+	if err := errors.Join(n.disk.Pin(ledgerDir), n.disk.Pin(filepath.Join(ledgerDir, homefile.LedgerLock))); err != nil {
+		return err
+	}
+
 	from := n.cfg.OnBlockFrom
 	lacksFirstBlock := n.cfg.OnBlock != nil && from > 0 && from < l.Base()
 	if lacksFirstBlock {
@@ -236,7 +242,7 @@ func (n *Node) openPool() error {
 
 	n.pool = p
 	n.closers = append(n.closers, p.Close)
-	return nil
+	return n.disk.Pin(journalDir)
 }
 
 func (n *Node) openHost() error {

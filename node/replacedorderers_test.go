@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/testkit"
@@ -24,7 +25,7 @@ func TestNobodyWaitsForAnOrdererThatARecoveryHasRemoved(t *testing.T) {
 					}
 				})
 				defer w.stop()
-				w.wantNextBlock(lost, successor, member)
+				w.commit(successor, w.tx("by the first orderer"), time.Minute)
 
 				address := w.nodes[lost].Addrs()[0]
 				for i := range w.nodes {

@@ -17,6 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination"
 	"grapevine/durable"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/origin"
 	"grapevine/internal/home/witness"
@@ -187,7 +188,7 @@ func (r *rollCall) unmark(height uint64) {
 	if err := durable.Replace(path, fmt.Appendln(nil, height), 0o644); err != nil {
 		return
 	}
-	os.Remove(r.path)
+	diskwatch.Remove(r.path)
 }
 
 // isCurrent reports whether no earlier process can have signed above a block. It is safe to call concurrently with wait.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"grapevine/dissemination"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/text/logline"
 )
 
@@ -44,6 +45,9 @@ var ErrAlreadyRun = errors.New("the node has run or is closed: make another with
 // Run runs the node until ctx is done or a part fails. It closes all parts before it returns. If ctx is done, Run
 // returns nil. Before that it refuses submissions, and waits up to 0.6 s until the transactions that it has
 // acknowledged are in blocks.
+//
+// If Config.Dir, its ledger or its journal is deleted, moved or replaced, Run returns an error, and changes nothing more at that
+// path. The ledger's files then stay open and locked until the process ends, since closing them would write there.
 func (n *Node) Run(ctx context.Context) error {
 	if n.startedOrClosed.Swap(true) {
 		return ErrAlreadyRun
@@ -81,13 +85,17 @@ func (n *Node) Run(ctx context.Context) error {
 
 	err := g.Wait()
 	n.running.Store(false)
+	err = cmp.Or(n.disk.Check(), err) // a lost home explains the failure of any part
 	if errors.Is(err, errStopped) {
 		err = nil
 	} else { // logged before closing, which may cause more errors
 		n.cfg.Logger.Error("node fails, and ends", "err", err)
 	}
 
-	err = errors.Join(err, n.driver.EvidenceErr(), n.close())
+	closeErr := errors.Join(n.driver.EvidenceErr(), n.close())
+	if !errors.Is(err, diskwatch.ErrLost) { // otherwise each part only repeats that
+		err = errors.Join(err, closeErr)
+	}
 	n.cfg.Logger.Info("node stopped", "height", n.ledger.Tip().Height, "err", err)
 	return err
 }

@@ -150,15 +150,6 @@ func TestChangesUnderARunningPeerAreNamed(t *testing.T) {
 
 	p.API, p.APIPublic = "0.0.0.0:0", true
 	wantLine(t, Run(t.Context(), p), Warn, "the peer listens on 127.0.0.1")
-
-	if runtime.GOOS == "linux" {
-		ledger := filepath.Join(p.Dir, homefile.Ledger)
-		testkit.NoError(t, os.Rename(ledger, ledger+".moved"))
-		defer os.Rename(ledger+".moved", ledger)
-
-		s := readState(t.Context(), p)
-		wantLine(t, s.lines, Fail, "while the peer runs")
-	}
 }
 
 func TestCertificateForAnotherNameIsNamed(t *testing.T) {

@@ -70,7 +70,8 @@ func readState(ctx context.Context, p Peer) state {
 	}
 
 	if homefile.Exists(p.Dir, homefile.Incarnation) && !homefile.Exists(p.Dir, homefile.Ledger) {
-		s.judgeMissingLedger(p.Dir)
+		s.lines.add(Warn, "home", filepath.Join(p.Dir, homefile.Ledger), "it is missing, although the peer has run",
+			"put it back if you have it; otherwise the next start fetches the chain from other peers")
 	}
 
 	switch {
@@ -104,19 +105,6 @@ func (s *state) describeOrdering() {
 		protocol = "BFT"
 	}
 	s.lines.pass("chain", "its orderers", "they use "+protocol)
-}
-
-// judgeMissingLedger reports a home that has been used, and has no ledger. No lock shows then whether its peer runs.
-func (s *state) judgeMissingLedger(dir string) {
-	tried := filepath.Join(dir, homefile.Ledger)
-	if _, err := findProcess(dir); err == nil {
-		s.isStopped = false
-		s.lines.add(Fail, "home", tried, "it has been moved or deleted while the peer runs",
-			"stop the peer, put the ledger back if you have it, and start it")
-		return
-	}
-	s.lines.add(Warn, "home", tried, "it is missing, although the peer has run",
-		"put it back if you have it; otherwise the next start fetches the chain from other peers")
 }
 
 // runningListener returns the API's address that the home's running peer has recorded. A flag may have set it.

@@ -16,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/files/homelock"
 	"grapevine/internal/home/outdir"
 	"grapevine/internal/home/witness"
 	"grapevine/internal/text/errkind"
@@ -78,11 +79,17 @@ func (h *home) path(name string) string { return filepath.Join(h.dir, name) }
 
 // whileStopped changes a home, unless its peer runs.
 func whileStopped(dir string, change func(*home) error) ([]Move, error) {
+	errRunning := errkind.Refusedf("the peer of %s is running, and nothing was changed: stop it first", dir)
+	if homelock.IsHeld(dir) {
+		return nil, errRunning
+	}
+
+	// The ledger's lock also shows a peer on another machine or of an older release, and prevents a start meanwhile.
 	h := &home{dir: dir, moves: []Move{}}
 	if homefile.Exists(dir, homefile.Ledger) {
 		release, err := ledger.Hold(h.path(homefile.Ledger))
 		if errors.Is(err, ledger.ErrHeld) {
-			return nil, errkind.Refusedf("the peer of %s is running, and nothing was changed: stop it first", dir)
+			return nil, errRunning
 		}
 		if err != nil {
 			return nil, err

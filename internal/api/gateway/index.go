@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"grapevine/durable"
+	"grapevine/internal/files/diskwatch"
 )
 
 // The limits of an index.
@@ -231,7 +231,7 @@ func (x *index) flush() error {
 func (x *index) remove(i int) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if err := os.Remove(x.runs[i].path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := diskwatch.Remove(x.runs[i].path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	x.runs = slices.Delete(x.runs, i, i+1)

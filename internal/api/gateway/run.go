@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"grapevine/durable"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 )
 
@@ -76,7 +77,7 @@ func listFiles(dir, suffix string) (paths []string, _ error) {
 func removeFiles(dir, suffix string) error {
 	paths, err := listFiles(dir, suffix)
 	for _, path := range paths {
-		err = errors.Join(err, os.Remove(path))
+		err = errors.Join(err, diskwatch.Remove(path))
 	}
 	return err
 }

@@ -34,7 +34,7 @@ func (m memo) ofNewProcess() memo { return memo{Retained: m.Retained} }
 
 // write replaces the memo with one write within a sector, which a crash does not tear.
 func (n notes) write(m memo) error {
-	f, err := os.OpenFile(string(n), os.O_WRONLY|os.O_CREATE, 0o600)
+	f, err := diskwatch.OpenFile(string(n), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (n notes) write(m memo) error {
 // sync makes the notes durable.
 func (n notes) sync() error {
 	defer diskwatch.Begin(string(n))()
-	f, err := os.OpenFile(string(n), os.O_WRONLY, 0)
+	f, err := diskwatch.OpenFile(string(n), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}

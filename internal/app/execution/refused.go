@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"grapevine/durable"
+	"grapevine/internal/files/diskwatch"
 )
 
 // refusedBlock remembers the block whose replay has contradicted the stored results. An application that applies a block at once holds
@@ -43,7 +44,7 @@ func (f *refusedBlock) set(height uint64) (err error) {
 	}
 	if height > 0 {
 		err = durable.Replace(f.path, fmt.Appendln(nil, height), 0o644)
-	} else if err = os.Remove(f.path); err == nil || errors.Is(err, fs.ErrNotExist) {
+	} else if err = diskwatch.Remove(f.path); err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = durable.SyncDir(filepath.Dir(f.path))
 	}
 	if err == nil {

@@ -18,6 +18,7 @@ import (
 	"grapevine/internal/app/results"
 	"grapevine/internal/app/snapshots"
 	"grapevine/internal/app/transfer"
+	"grapevine/internal/files/diskwatch"
 )
 
 // restorePause is the time between two attempts to restore. Each asks other peers, and may read a whole snapshot.
@@ -231,7 +232,7 @@ func (r *Runner) mayHaveSnapshotAt(height uint64) bool {
 }
 
 func (r *Runner) removeMarker() error {
-	if err := os.Remove(r.snapshots.MarkerFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := diskwatch.Remove(r.snapshots.MarkerFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return durable.SyncDir(filepath.Dir(r.snapshots.MarkerFile))

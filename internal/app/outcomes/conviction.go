@@ -11,6 +11,7 @@ import (
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/app/certificate"
+	"grapevine/internal/files/diskwatch"
 )
 
 // Conviction is a certificate that contradicts this peer's replica. It is immutable.
@@ -89,7 +90,7 @@ func writeConviction(dir string, c *Conviction) error {
 	if c != nil {
 		return durable.Replace(path, c.text(), 0o644)
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := diskwatch.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return durable.SyncDir(dir)

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"grapevine/block"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/text/errkind"
 )
 
@@ -189,7 +190,7 @@ func (d directory) read(first, height uint64, from, to uint32) (*Record, error) 
 // remove removes the files of a segment.
 func (d directory) remove(first uint64) error {
 	for _, suffix := range []string{segmentSuffix, indexSuffix} {
-		if err := os.Remove(d.file(first, suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := diskwatch.Remove(d.file(first, suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

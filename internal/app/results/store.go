@@ -162,7 +162,7 @@ func (s *Store) beginSegment(first uint64, version byte) error {
 	if err := durable.Replace(path, s.dir.head(version, seed), 0o644); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	f, err := diskwatch.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (s *Store) reopen(end uint64) error {
 	keptRecords := min(validRecords, end-first)
 	offsets := segment.offsets[:keptRecords+1]
 
-	f, err := os.OpenFile(s.dir.file(first, segmentSuffix), os.O_WRONLY, 0)
+	f, err := diskwatch.OpenFile(s.dir.file(first, segmentSuffix), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}

@@ -2,11 +2,11 @@ package snapshots
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"grapevine/durable"
 	"grapevine/internal/app/certificate"
+	"grapevine/internal/files/diskwatch"
 )
 
 // Draft is a snapshot that is being written. It does not survive a crash.
@@ -22,7 +22,7 @@ func (s *Store) NewDraft(state certificate.State, descriptor []byte) (*Draft, er
 	if err := durable.MkdirAll(s.dir, 0o755); err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp(s.dir, temporaryPrefix)
+	dir, err := diskwatch.MkdirTemp(s.dir, temporaryPrefix)
 	if err != nil {
 		return nil, err
 	}
@@ -77,5 +77,5 @@ func (d *Draft) Commit(signed Signed) (*Snapshot, error) {
 
 // Discard deletes the draft, unless it was committed.
 func (d *Draft) Discard() {
-	os.RemoveAll(d.dir) // after an error, RemoveLeftovers tries again
+	diskwatch.RemoveAll(d.dir) // after an error, RemoveLeftovers tries again
 }

@@ -21,6 +21,7 @@ import (
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/app/certificate"
+	"grapevine/internal/files/diskwatch"
 )
 
 // temporaryPrefix begins the names of directories that are being filled or deleted.
@@ -71,7 +72,7 @@ func (s *Store) RemoveLeftovers() (err error) {
 	entries, _ := os.ReadDir(s.dir) // Open has reported the error
 	for _, entry := range entries {
 		if strings.HasPrefix(entry.Name(), temporaryPrefix) {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, entry.Name())))
+			err = errors.Join(err, diskwatch.RemoveAll(filepath.Join(s.dir, entry.Name())))
 		}
 	}
 	return err
@@ -121,7 +122,7 @@ func (s *Store) removeDir(dir string) error {
 	s.mu.Lock()
 	s.all = slices.DeleteFunc(s.all, func(snapshot *Snapshot) bool { return snapshot.dir == dir })
 	s.mu.Unlock()
-	return os.RemoveAll(hidden)
+	return diskwatch.RemoveAll(hidden)
 }
 
 // writeChunk makes a chunk durable. Syncing each one keeps the ledger's writes from waiting for a large backlog of dirty pages.

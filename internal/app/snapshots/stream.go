@@ -11,6 +11,7 @@ import (
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/app/certificate"
+	"grapevine/internal/files/diskwatch"
 )
 
 // Chunks travel between peers from file to file, so the memory for them depends neither on their size nor on their number.
@@ -62,11 +63,11 @@ func (s *Snapshot) ReceiveChunk(index int, from io.Reader) error {
 		}
 	}
 
-	file, err := os.CreateTemp(s.store.dir, temporaryPrefix)
+	file, err := diskwatch.CreateTemp(s.store.dir, temporaryPrefix)
 	if err != nil {
 		return err
 	}
-	defer os.Remove(file.Name())
+	defer diskwatch.Remove(file.Name())
 	defer file.Close()
 
 	if err := copyVerified(file, from, want); err != nil {

@@ -1,12 +1,16 @@
 // Package diskwatch detects a disk that does not answer. A write to such a disk neither fails nor returns, and cannot be interrupted.
 // So whoever writes and syncs announces it with Begin, and a Watch of the node's data directory notices if a write does not end.
 //
+// A Watch also detects that the directory has been deleted or replaced. Its path may then be another node's, so whoever changes a
+// file by its path calls Check first, or uses this package's variant of the function in package os.
+//
 // This package is for contributors.
 //
 // Writers and watches find each other by paths, as they find the disk. So no store needs a watch in its configuration.
 package diskwatch
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -52,7 +56,7 @@ func add(path string) (end func()) {
 	mu.Lock()
 	defer mu.Unlock()
 	for _, w := range slices.Backward(watches) {
-		if rel, err := filepath.Rel(w.dir, path); err != nil || !filepath.IsLocal(rel) {
+		if !w.covers(path) {
 			continue
 		}
 		begun := &write{path: path}
@@ -68,18 +72,33 @@ func add(path string) (end func()) {
 
 // Watch watches the writes below a directory.
 type Watch struct {
-	dir    string
-	log    *slog.Logger
-	writes []*write // guarded by mu; oldest first
-	err    atomic.Pointer[error]
+	dir      string
+	absolute string // dir as an absolute path
+	log      *slog.Logger
+	writes   []*write // guarded by mu; oldest first
+	err      atomic.Pointer[error]
+
+	pins []pin // guarded by mu
+	lost atomic.Pointer[error]
 
 	stop, stopped chan struct{}
+}
+
+// covers reports whether a path is the watched directory, or below it.
+func (w *Watch) covers(path string) bool {
+	dir := w.dir
+	if filepath.IsAbs(path) {
+		dir = w.absolute
+	}
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
 }
 
 // Start begins to watch a directory. It logs when the disk stops answering, and when it answers again. Unless probe is nil, the watch calls it
 // at intervals, so that it also notices the failure of an idle disk. The caller must call Close.
 func Start(dir string, probe func(), log *slog.Logger) *Watch {
-	w := &Watch{dir: dir, log: log, stop: make(chan struct{}), stopped: make(chan struct{})}
+	absolute, _ := filepath.Abs(dir) // without a working directory, dir cannot be opened either
+	w := &Watch{dir: dir, absolute: absolute, log: log, stop: make(chan struct{}), stopped: make(chan struct{})}
 	mu.Lock()
 	defer mu.Unlock()
 	watches = append(watches, w)
@@ -91,18 +110,25 @@ func Start(dir string, probe func(), log *slog.Logger) *Watch {
 func (w *Watch) Close() error {
 	close(w.stop)
 	<-w.stopped
+
 	mu.Lock()
-	defer mu.Unlock()
 	watches = slices.DeleteFunc(watches, func(other *Watch) bool { return other == w })
+	pins := w.pins
+	w.pins = nil
+	mu.Unlock()
+
+	for _, p := range pins {
+		p.file.Close() // nothing was written to it
+	}
 	return nil
 }
 
-// Err returns an error, with cause and remedy, while the disk does not answer. A nil Watch has no error.
+// Err returns an error, with cause and remedy, while the disk does not answer, or once Check has failed. A nil Watch has no error.
 func (w *Watch) Err() error {
 	if w == nil {
 		return nil
 	}
-	if err := w.err.Load(); err != nil {
+	if err := cmp.Or(w.lost.Load(), w.err.Load()); err != nil {
 		return *err
 	}
 	return nil

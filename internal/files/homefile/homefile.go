@@ -47,6 +47,9 @@ const (
 	GatewayIndex = "gateway-index"
 )
 
+// LedgerLock is the file in the directory Ledger that a process locks while it has the ledger open.
+const LedgerLock = "process.lock"
+
 // SegmentSuffix ends the names of the files in the directory Journal.
 const SegmentSuffix = ".journal"
 

@@ -21,6 +21,7 @@ import (
 
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/outdir"
 )
@@ -43,7 +44,7 @@ func Write(home string, ids []string) error {
 
 // Remove deletes the list in a home, so that a quorum of orderers can begin a chain.
 func Remove(home string) error {
-	if err := os.Remove(filepath.Join(home, homefile.Founders)); !errors.Is(err, fs.ErrNotExist) {
+	if err := diskwatch.Remove(filepath.Join(home, homefile.Founders)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

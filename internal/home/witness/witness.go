@@ -16,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/outdir"
 )
@@ -45,7 +46,7 @@ func Exists(home string, key block.PublicKey) (bool, error) {
 
 // Drop deletes a home's witness durably, if there is one.
 func Drop(home string) error {
-	err := os.Remove(filepath.Join(home, homefile.Witness))
+	err := diskwatch.Remove(filepath.Join(home, homefile.Witness))
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = durable.SyncDir(home)
 	}

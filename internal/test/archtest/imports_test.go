@@ -151,11 +151,14 @@ func within(path, module string) bool {
 }
 
 // uses says whether a file names something of one of the module's packages.
-func (f file) uses(pkg, name string) (found bool) {
+func (f file) uses(pkg, name string) bool { return f.usesImport(modulePrefix+pkg, name) }
+
+// usesImport is uses for any import path.
+func (f file) usesImport(path, name string) (found bool) {
 	ast.Inspect(f.syntax, func(n ast.Node) bool {
 		if sel, ok := n.(*ast.SelectorExpr); ok {
 			x, ok := sel.X.(*ast.Ident)
-			found = found || ok && f.names[x.Name] == modulePrefix+pkg && sel.Sel.Name == name
+			found = found || ok && f.names[x.Name] == path && sel.Sel.Name == name
 		}
 		return true
 	})

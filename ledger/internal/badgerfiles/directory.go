@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/diskwatch"
 )
 
 // NonEmpty returns the non-empty files that match a pattern, sorted by name. If a process is
@@ -38,7 +39,7 @@ func RemoveEmptyLogs(dir string) error {
 			if !isEmpty(path) {
 				continue
 			}
-			if err := os.Remove(path); err != nil {
+			if err := diskwatch.Remove(path); err != nil {
 				return fmt.Errorf("removing an empty log: %w", err)
 			}
 		}

@@ -1,0 +1,144 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"grapevine/block"
+	"grapevine/block/sig"
+	"grapevine/genesis"
+	"grapevine/internal/admin/repair"
+	"grapevine/internal/files/diskwatch"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testapp"
+	"grapevine/internal/test/testkit"
+	"grapevine/node"
+)
+
+// These tests use real time, since the goroutines of an abandoned ledger never end.
+
+// openOnlyPeer opens the orderer of a network without other peers.
+func openOnlyPeer(t *testing.T) (*node.Node, node.Config) {
+	key := sig.NewKey([32]byte{1})
+	g := testkit.Must(genesis.New(genesis.Genesis{
+		ChainID:   "test",
+		Ordering:  genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(key.Public())},
+		Admission: genesis.Admission{Type: "open"},
+	}))
+	cfg := node.Config{
+		Key: key, Genesis: g, Dir: filepath.Join(t.TempDir(), "home"), NewChain: true, Alone: true,
+		Listen: []string{"/ip4/127.0.0.1/tcp/0"}, API: "127.0.0.1:0", App: &testapp.App{},
+	}
+
+	n, err := node.New(cfg)
+	testkit.NoError(t, err)
+	t.Cleanup(func() { n.Close() })
+	return n, cfg
+}
+
+// entriesBelow returns the modification time of each file and directory.
+func entriesBelow(dir string) map[string]int64 {
+	entries := map[string]int64{}
+	filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err == nil {
+			entries[path] = info.ModTime().UnixNano()
+		}
+		return nil
+	})
+	return entries
+}
+
+// replaceByLookalike moves a directory away, and puts one with the same names in its place. It returns entriesBelow of the new one.
+func replaceByLookalike(t *testing.T, dir string) map[string]int64 {
+	testkit.NoError(t, os.Rename(dir, dir+".old"))
+	testkit.NoError(t, fs.WalkDir(os.DirFS(dir+".old"), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir():
+			return os.Mkdir(filepath.Join(dir+".next", name), 0o700)
+		}
+		return os.WriteFile(filepath.Join(dir+".next", name), []byte("of another node"), 0o600)
+	}))
+	testkit.NoError(t, os.Rename(dir+".next", dir))
+	return entriesBelow(dir)
+}
+
+func TestNodeWithAReplacedHomeEndsAndTouchesNothing(t *testing.T) {
+	for name, c := range map[string]struct {
+		replaced           string
+		isStopped, submits bool
+	}{
+		"idle":        {},
+		"stopped":     {isStopped: true},
+		"in use":      {submits: true},
+		"its ledger":  {replaced: homefile.Ledger, submits: true},
+		"its journal": {replaced: homefile.Journal, submits: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, cfg := openOnlyPeer(t)
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			ended := make(chan error, 1)
+			go func() { ended <- n.Run(ctx) }()
+
+			submit := func() error {
+				_, err := n.Submit(ctx, []*block.Tx{n.NewTx(cfg.Key, []byte("payload"))})
+				return err
+			}
+			for submit() != nil { // until the application is ready
+				time.Sleep(10 * time.Millisecond)
+			}
+			testkit.NoError(t, n.Ledger().Await(ctx, 1, nil))
+
+			dir := filepath.Join(cfg.Dir, c.replaced)
+			before := replaceByLookalike(t, dir)
+			if c.submits && submit() == nil {
+				t.Error("the node has acknowledged a transaction")
+			}
+			if c.isStopped {
+				stop()
+			}
+
+			if err := <-ended; !errors.Is(err, diskwatch.ErrLost) {
+				t.Errorf("the node has ended with %v", err)
+			}
+			if after := entriesBelow(dir); !maps.Equal(before, after) {
+				t.Errorf("the files were\n%v\nand are\n%v", before, after)
+			}
+		})
+	}
+}
+
+func TestDeletedHomeStaysDeletedAndItsPathCanBeUsedAgain(t *testing.T) {
+	n, cfg := openOnlyPeer(t)
+	testkit.NoError(t, os.RemoveAll(cfg.Dir))
+	if err := n.Run(t.Context()); !errors.Is(err, diskwatch.ErrLost) {
+		t.Errorf("the node has ended with %v", err)
+	}
+	if left := entriesBelow(cfg.Dir); len(left) > 0 {
+		t.Errorf("the node has created %v", left)
+	}
+
+	next, err := node.New(cfg)
+	testkit.NoError(t, err)
+	testkit.NoError(t, next.Close())
+}
+
+func TestRestoreInPlaceNoticesAPeerWhoseLedgerWasMoved(t *testing.T) {
+	n, cfg := openOnlyPeer(t)
+	testkit.NoError(t, os.Rename(filepath.Join(cfg.Dir, homefile.Ledger), filepath.Join(cfg.Dir, "moved")))
+	if _, err := repair.MarkRestored(cfg.Dir, cfg.Genesis.ID()); err == nil {
+		t.Error("the home of an open node was changed")
+	}
+
+	n.Close()
+	_, err := repair.MarkRestored(cfg.Dir, cfg.Genesis.ID())
+	testkit.NoError(t, err)
+}

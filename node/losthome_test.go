@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"grapevine/block"
 	"grapevine/block/sig"
@@ -33,7 +32,7 @@ func openOnlyPeer(t *testing.T) (*node.Node, node.Config) {
 	}))
 	cfg := node.Config{
 		Key: key, Genesis: g, Dir: filepath.Join(t.TempDir(), "home"), NewChain: true, Alone: true,
-		Listen: []string{"/ip4/127.0.0.1/tcp/0"}, API: "127.0.0.1:0", App: &testapp.App{},
+		Listen: []string{"/ip4/127.0.0.1/tcp/0"}, API: "127.0.0.1:0", App: &testapp.App{}, Logger: testkit.Logger(t, "node"),
 	}
 
 	n, err := node.New(cfg)
@@ -92,10 +91,8 @@ func TestNodeWithAReplacedHomeEndsAndTouchesNothing(t *testing.T) {
 				_, err := n.Submit(ctx, []*block.Tx{n.NewTx(cfg.Key, []byte("payload"))})
 				return err
 			}
-			for submit() != nil { // until the application is ready
-				time.Sleep(10 * time.Millisecond)
-			}
-			testkit.NoError(t, n.Ledger().Await(ctx, 1, nil))
+			testkit.WaitNoError(t, "the node accepts a transaction", submit)
+			testkit.Wait(t, "the node has a block", func() bool { return n.Tip().Height > 0 })
 
 			dir := filepath.Join(cfg.Dir, c.replaced)
 			before := replaceByLookalike(t, dir)

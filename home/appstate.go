@@ -19,6 +19,12 @@ func (b *backup) hasApplication() bool {
 	return homefile.Exists(b.peer.Dir, homefile.Results) || homefile.Exists(b.peer.Dir, homefile.Snapshots)
 }
 
+// takesSnapshots reports whether the operator relies on snapshots to save the state. Others copy the state themselves. The setting
+// may have been given as a flag, so stored snapshots count too.
+func (b *backup) takesSnapshots() bool {
+	return b.peer.SnapshotInterval > 0 || len(snapshotNames(b.peer.Dir)) > 0
+}
+
 // stateWarnings returns a warning if the peer has an application, and the backup has neither a snapshot nor all blocks for a replay.
 func (m manifest) stateWarnings() []string {
 	if !m.Application || m.First <= 1 || m.Snapshot != "" {

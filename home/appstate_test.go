@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/archive"
 	"grapevine/block"
@@ -39,6 +40,9 @@ func TestBackupSaysWhenItCannotRebuildTheApplication(t *testing.T) {
 	const warning = "cannot rebuild the application's state"
 	peer, dir := newPeer(t, sig.NewKey([32]byte{2}), g), t.TempDir()
 	must(t, os.Mkdir(filepath.Join(peer.Dir, homefile.Results), 0o755))
+	withoutSnapshots, err := Backup(t.Context(), peer, dir, BackupOptions{Chain: archive.FromLedger(pruned)})
+	must(t, err)
+	peer.SnapshotInterval = time.Hour
 	_, err = Backup(t.Context(), peer, dir, BackupOptions{Chain: archive.FromLedger(pruned)})
 	wantError(t, err, ErrRefused, warning, "--allow-no-state")
 
@@ -48,7 +52,7 @@ func TestBackupSaysWhenItCannotRebuildTheApplication(t *testing.T) {
 	must(t, err)
 	allowed, err := Backup(t.Context(), peer, dir, BackupOptions{Chain: archive.FromLedger(pruned), AllowNoState: true})
 	must(t, err)
-	for _, info := range []Info{verified, restored, allowed} {
+	for _, info := range []Info{withoutSnapshots, verified, restored, allowed} {
 		if info.Height != 14 || len(info.Warnings) != 1 || !strings.Contains(info.Warnings[0], warning) {
 			t.Errorf("the backup is described as %+v", info)
 		}

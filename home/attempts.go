@@ -44,8 +44,11 @@ func (b *backup) hasPruned(ctx context.Context) bool {
 	return err == nil && b.base > 0 && base > b.base
 }
 
-func snapshotNames(home string) (names []string) {
-	entries, _ := os.ReadDir(filepath.Join(home, homefile.Snapshots)) // openSnapshots reports an error
+func snapshotNames(home string) []string { return entryNames(filepath.Join(home, homefile.Snapshots)) }
+
+// entryNames returns the names in a directory. Whoever uses the directory next reports an error.
+func entryNames(dir string) (names []string) {
+	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}

@@ -41,8 +41,9 @@ type BackupOptions struct {
 }
 
 // Backup writes a peer into a directory: its key, genesis, settings, pending transactions, the orderer's lock, the chain, and the
-// application's newest certified snapshot. Of the configuration it uses Key, Genesis, Dir and API. The peer may be running, and its
-// home may be read-only. If root calls Backup, the files belong to the owner of the home, provided that the home has the key.
+// application's results and newest certified snapshot. Of the configuration it uses Key, Genesis, Dir, API and SnapshotInterval. The
+// peer may be running, and its home may be read-only. If root calls Backup, the files belong to the owner of the home, provided that
+// the home has the key.
 //
 // If the directory has a backup of the peer, Backup checks all its parts, writes missing ones again, and adds the new blocks. If it fails or
 // is killed, the last backup remains valid. The error matches ErrRefused if the directory has the backup of another peer, lies in a home,
@@ -50,8 +51,10 @@ type BackupOptions struct {
 //
 // If the peer keeps too few blocks for its chain to be restored, or has lost its ledger or blocks that it has signed as the only orderer,
 // Backup writes all that there is, so that later updates can complete the chain. Unless BackupOptions.AllowNoChain is set, it then returns
-// an error that matches ErrRefused. So it does if the peer has an application and the backup has neither a snapshot nor block 1:
-// see BackupOptions.AllowNoState.
+// an error that matches ErrRefused.
+//
+// A backup with neither a snapshot nor block 1 cannot rebuild an application's state. That is a warning. If the peer takes snapshots,
+// it is also an error that matches ErrRefused: see BackupOptions.AllowNoState.
 func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) (Info, error) {
 	if peer.Dir == "" || peer.Genesis == nil || peer.Key.IsZero() {
 		return Info{}, errors.New("home: a backup needs Config.Dir, Config.Genesis and Config.Key")
@@ -84,7 +87,7 @@ func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) 
 		info, err = b.run(ctx)
 	}
 	if err == nil {
-		err = b.snapshotError()
+		err = errors.Join(b.snapshotError(), b.resultsDamage)
 	}
 	if err == nil && b.noChain != "" && !o.AllowNoChain {
 		remedy := "Raise the setting keep"
@@ -93,7 +96,8 @@ func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) 
 		}
 		err = errkind.Refusedf("%s. The key, settings and pending transactions are saved in %s. %s, or accept such a backup with --allow-no-chain", b.noChain, dir, remedy)
 	}
-	if err == nil && b.noState != "" && !o.AllowNoState && !o.AllowNoChain {
+	needsState := b.takesSnapshots() && !o.AllowNoState && !o.AllowNoChain
+	if err == nil && b.noState != "" && needsState {
 		err = errkind.Refusedf("%s. All else is saved in %s. If you save the state separately, accept such a backup with --allow-no-state", b.noState, dir)
 	}
 	return info, errors.Join(err, out.Close())
@@ -141,6 +145,7 @@ func checkKey(home, self string) error {
 //  3. The chain. The backup ends with the block in the lock: otherwise the restored orderer would take its lock for an old copy. If the
 //     ledger does not have this block yet, the orderer proposes it again.
 //  4. The application's snapshot, which is checked against these blocks.
+//  5. The application's results, up to the last block. They come after the snapshot, so that they reach its height.
 //
 // Home.tar replaces the last one after the blocks have been written and verified. It lists the archives that belong to the backup.
 type backup struct {
@@ -162,6 +167,9 @@ type backup struct {
 	warnings  []string
 	search    snapshotSearch
 
+	lastResults   savedResults
+	resultsDamage error // in the home
+
 	noChain    string // why the chain cannot be restored; empty: it can
 	noState    string // why the blocks cannot rebuild the application's state; empty: they can
 	lostBlocks bool   // the cause is a loss, and not the setting keep
@@ -179,6 +187,7 @@ func (b *backup) run(ctx context.Context) (Info, error) {
 	if err := errors.Join(os.RemoveAll(b.copyDir()), os.RemoveAll(tarPath+durable.Unfinished), b.readLast()); err != nil {
 		return Info{}, err
 	}
+	b.lastResults = b.findLastResults()
 	m, err := b.collectSteadily(ctx)
 	if err == nil {
 		err = b.out.Write(tarPath, 0o600, func(w io.Writer) error { return b.writeTar(w, m) })
@@ -186,7 +195,7 @@ func (b *backup) run(ctx context.Context) (Info, error) {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) { // the peer may need the space
 		err = errors.Join(err, b.removeAdded())
 	}
-	if err = errors.Join(err, os.RemoveAll(b.copyDir()), b.removeUnlistedSnapshots()); err != nil {
+	if err = errors.Join(err, os.RemoveAll(b.copyDir()), b.removeUnlistedSnapshots(), b.removeUnlistedResults(err != nil)); err != nil {
 		return Info{}, err
 	}
 	return m.Info, b.mark()
@@ -273,6 +282,9 @@ func (b *backup) collect(ctx context.Context) (m manifest, err error) {
 	if err := b.addSnapshot(ctx, &m, archivedChain{b.peer.Genesis, files, m.Height}); err != nil {
 		return m, err
 	}
+	if err := b.addResults(ctx, &m); err != nil {
+		return m, err
+	}
 
 	short, err := chainWarnings(b.peer.Genesis, files, m.Height)
 	if len(files) == 0 && b.height > 0 {
@@ -286,80 +298,6 @@ func (b *backup) collect(ctx context.Context) (m manifest, err error) {
 	b.noState = strings.Join(m.stateWarnings(), "; ")
 	m.Warnings = append(m.Warnings, m.stateWarnings()...)
 	return m, errors.Join(err, lostErr)
-}
-
-// lostLedgerWarnings returns a warning if the home has lost its ledger, or the blocks after a height. The ledger may lack the last signed
-// block, but not its parent, unless a recovery has replaced the orderer and left its blocks out.
-func (b *backup) lostLedgerWarnings(ctx context.Context, height uint64) ([]string, error) {
-	path := filepath.Join(b.peer.Dir, homefile.Ledger)
-	switch {
-	case height == 0 && isMissing(path) && (hasRun(b.peer.Dir) || b.lock.height > 0):
-		return []string{"the backup has no blocks, since " + path + " is missing although the peer has run"}, nil
-	case b.lock.height <= height+1:
-		return nil, nil
-	case height == 0:
-		return []string{fmt.Sprintf("the backup has no blocks, since %s has none although the orderer has signed block %d", path, b.lock.height)}, nil
-	}
-	state, err := stateAt(ctx, b.options.Chain, b.peer.Genesis, b.height)
-	if err != nil || state.SoloSince(b.peer.Key.Public()) == 0 {
-		return nil, err
-	}
-	return []string{fmt.Sprintf("the backup lacks blocks, since %s ends at height %d although the orderer has signed block %d", path, height, b.lock.height)}, nil
-}
-
-// checkLockKept returns an error if the only orderer has lost the lock that the last backup has, or has an older one. One of several
-// orderers needs no lock, nor does one that has signed nothing since a change has made it the only one.
-func (b *backup) checkLockKept(ctx context.Context) error {
-	if !b.lastLock.exists || b.lock.exists && b.lock.height >= b.lastLock.height {
-		return nil
-	}
-	state, err := stateAt(ctx, b.options.Chain, b.peer.Genesis, b.height)
-	if err != nil {
-		return err
-	}
-	if since := state.SoloSince(b.peer.Key.Public()); since == 0 || since > max(b.height, b.lastLock.height, 1) {
-		return nil
-	}
-	path, tarPath := filepath.Join(b.peer.Dir, homefile.Lock), filepath.Join(b.dir, homefile.BackupTar)
-	if b.lock.exists {
-		return errkind.Invalidf("%s is at height %d, and older than the lock at height %d in %s, which was not replaced: stop the orderer, and put that lock back; if you have reset the lock on purpose, repeat the command when the chain has reached height %[3]d", path, b.lock.height, b.lastLock.height, tarPath)
-	}
-	return errkind.Invalidf("%s is missing, and the last backup has it, so %s was not replaced: put the lock back or start the orderer once with --reset-lock; if this peer is no orderer any more, delete %[2]s", path, tarPath)
-}
-
-// checkJournalKept returns an error if the home has lost the journal that the last backup has. A peer never deletes its last segment.
-func (b *backup) checkJournalKept() error {
-	if !slices.ContainsFunc(b.lastParts, isSegment) || slices.ContainsFunc(b.copied, isSegment) {
-		return nil
-	}
-	return errkind.Invalidf("the journal %s is missing, and the last backup has it, so %s was not replaced: stop the peer, and put the journal back from that file; a start without it gives up the pending transactions",
-		filepath.Join(b.peer.Dir, homefile.Journal), filepath.Join(b.dir, homefile.BackupTar))
-}
-
-// warnOfDropped adds a warning for each optional part that the last backup has, and the home does not. The operator may have deleted it on
-// purpose, so that a restore must not bring it back. It also warns of a lost journal that no backup has.
-func (b *backup) warnOfDropped() {
-	if path := filepath.Join(b.peer.Dir, homefile.Journal); isMissing(path) && hasRun(b.peer.Dir) {
-		b.warnings = append(b.warnings, path+" is missing although the peer has run, so the backup has no pending transactions")
-	}
-	for _, name := range []string{homefile.Config, homefile.Evidence, homefile.Neighbours, homefile.Tokens, homefile.TLSCert, homefile.TLSKey, homefile.ClientCA} {
-		if slices.Contains(b.lastParts, name) && !slices.Contains(b.copied, name) {
-			b.warnings = append(b.warnings, filepath.Join(b.peer.Dir, name)+" is missing, so the backup no longer has it")
-		}
-	}
-}
-
-// checkNothingLost returns an error if a backup would have fewer blocks than the last one, or the journal of a peer that is behind it.
-func (b *backup) checkNothingLost(m manifest) error {
-	height := min(m.Height, b.height)
-	switch last := b.last; {
-	case last == nil || height >= last.Height && (last.First == 0 || m.First <= last.First):
-		return nil
-	case len(b.missing) > 0:
-		return errkind.Invalidf("%s missing from the backup, and this peer does not have all these blocks: put back a copy, or delete %s to continue without them", enumerate(b.missing), homefile.BackupTar)
-	default:
-		return errkind.Refusedf("the backup in %s reaches height %d, and this peer only height %d: wait until it has caught up, or name another directory", b.dir, last.Height, height)
-	}
 }
 
 // copyParts copies the parts into copyDir, and checks them. It returns the height up to which the chain belongs to the backup. There is no

@@ -18,6 +18,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/internal/app/certificate"
+	"grapevine/internal/app/results"
 	"grapevine/internal/files/dirglob"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/testkit"
@@ -286,6 +287,9 @@ func TestNoFileIsSilentlyMissingFromBackups(t *testing.T) {
 	r.grow(t, 1)
 	written := names(t, peer.Dir)
 	storeSnapshot(t, peer, certificate.State{Height: 1, Block: r.Tip().ID}, peer.Key)
+	store := testkit.Must(results.Open(filepath.Join(peer.Dir, homefile.Results), peer.Genesis.ID()))
+	must(t, store.Put(results.AdoptedRecord(1, r.Tip().ID, nil)))
+	must(t, store.Close())
 	r.stop()
 	for _, name := range append(written, names(t, peer.Dir)...) {
 		name = strings.TrimSuffix(name, ".new")

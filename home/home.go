@@ -6,6 +6,7 @@
 //
 //	blocks-*.gva   the chain, as files of package archive
 //	snapshots/     the application's newest certified snapshot, if it has one
+//	results/       the application's results, if there is one
 //	home.tar       the key, genesis, settings, journal and orderer's lock, and backup.json with a checksum of each part
 //	backup-of-ID   an empty file that names the peer
 package home

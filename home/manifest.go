@@ -42,6 +42,8 @@ type manifest struct {
 	Archives map[string]string `json:"archives"`
 	// Files has the SHA-256 of each other file in home.tar, by name.
 	Files map[string]string `json:"files"`
+	// Results has the SHA-256 of each file of the application's results, by its name in a home.
+	Results map[string]string `json:"results,omitempty"`
 	// Checksum is the SHA-256 of backup.json with "" as the value of this field.
 	Checksum string `json:"checksum"`
 }

@@ -22,11 +22,13 @@ import (
 
 // The parts of a home are the files that home.tar has. Their names are relative to the home, with slashes.
 
+// directories are those of a home that a restore fills.
+var directories = []string{homefile.Journal, homefile.Ledger, homefile.Snapshots, homefile.Results}
+
 // singleParts returns the names of the parts besides the journal's segments.
 func singleParts() (names []string) {
 	for _, e := range homefile.Entries {
-		isDirectory := e.Name == homefile.Ledger || e.Name == homefile.Journal || e.Name == homefile.Snapshots
-		if e.Omitted == "" && !isDirectory {
+		if e.Omitted == "" && !slices.Contains(directories, e.Name) {
 			names = append(names, e.Name)
 		}
 	}

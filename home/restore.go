@@ -49,6 +49,10 @@ func Restore(ctx context.Context, backup, dir string, o RestoreOptions) (Info, e
 	if r.snapshot, err = r.tar.snapshot(ctx, backup, r.files); err != nil {
 		return Info{}, err
 	}
+	r.results = r.tar.results(backup)
+	if err := r.results.verify(ctx); err != nil {
+		return Info{}, err
+	}
 	owner, err := outdir.OwnerOf(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		owner, err = outdir.OwnerOf(r.tar.file.Name())
@@ -71,6 +75,7 @@ type restorer struct {
 	tar      *homeTar
 	files    []archive.File
 	snapshot *snapshots.Snapshot // nil: the backup has none
+	results  savedResults
 	home     string
 	out      *outdir.Dir
 	options  RestoreOptions
@@ -103,6 +108,9 @@ func (r *restorer) run(ctx context.Context) (info Info, err error) {
 		if err := copySnapshot(ctx, r.snapshot, r.home, r.out); err != nil {
 			return Info{}, err
 		}
+	}
+	if err := r.results.restore(ctx, r.home, r.out); err != nil {
+		return Info{}, err
 	}
 	info.Warnings = append(info.Warnings, r.tar.manifest.stateWarnings()...)
 	if err := r.writeOwner(); err != nil {
@@ -137,7 +145,7 @@ func (r *restorer) checkNames() error {
 	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == homefile.Key }) {
 		return errkind.Refusedf("home %s already belongs to a peer, and nothing was changed: name a new directory, or stop that peer and rename its home", r.home)
 	}
-	written := []string{homefile.Journal, homefile.Ledger, homefile.Snapshots, homefile.Owner, homefile.Restored, outdir.LockName(restoring)}
+	written := append([]string{homefile.Owner, homefile.Restored, outdir.LockName(restoring)}, directories...)
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), durable.Unfinished)
 		if !isPart(name) && !slices.Contains(written, name) && !homefile.IsLitter(name) {
@@ -154,7 +162,7 @@ func (r *restorer) checkLinks() error {
 	if err != nil || !owner.IsServedByRoot() {
 		return err
 	}
-	for _, name := range []string{homefile.Config, homefile.Journal, homefile.Ledger, homefile.Snapshots} {
+	for _, name := range append([]string{homefile.Config}, directories...) {
 		path := filepath.Join(r.home, name)
 		info, err := os.Lstat(path)
 		if err != nil || info.Mode()&fs.ModeSymlink == 0 {
@@ -179,6 +187,15 @@ func (r *restorer) checkContents() error {
 	if err != nil {
 		return err
 	}
+	sums := maps.Clone(r.tar.sums)
+	for _, file := range resultsNames(r.home) {
+		if isResultsPart(file) {
+			name := filepath.Join(homefile.Results, file)
+			names = append(names, name)
+			sums[name] = r.results.sums[file]
+		}
+	}
+
 	for _, name := range append(names, singleParts()...) {
 		if name == homefile.Config {
 			continue
@@ -194,7 +211,7 @@ func (r *restorer) checkContents() error {
 		if err = errors.Join(err, f.Close()); err != nil {
 			return err
 		}
-		if sum != r.tar.sums[name] {
+		if sum != sums[name] {
 			return errkind.Refusedf("%s is not from this backup, and nothing was changed: name a new directory, or empty this one", f.Name())
 		}
 	}

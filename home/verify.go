@@ -35,6 +35,9 @@ func VerifyBackup(ctx context.Context, dir string, g *genesis.Genesis, progress 
 	if _, err := t.snapshot(ctx, dir, files); err != nil {
 		return Info{}, v, err
 	}
+	if err := t.results(dir).verify(ctx); err != nil {
+		return Info{}, v, err
+	}
 	info := t.manifest.Info
 	info.Warnings, err = chainWarnings(t.genesis, files, info.Height)
 	info.Warnings = append(info.Warnings, t.manifest.stateWarnings()...)

@@ -21,9 +21,9 @@ transactions, the orderer's lock, and the chain. The peer may be running. Run th
 again with the same directory to update the backup. It then checks all parts, and adds
 only new blocks. The directory must be outside all homes, and serves one peer.
 
-The backup also gets the application's newest certified snapshot. If it has neither a
-snapshot nor the first blocks, it cannot rebuild the application's state, and the command
-exits with code 5 after saving all else.
+The backup also gets the application's results, and its newest certified snapshot. If it has
+neither a snapshot nor the first blocks, it cannot rebuild the application's state, and the
+command warns. If the peer takes snapshots, it exits with code 5 after saving all else.
 
 The backup contains the peer's secret key. Keep it where nobody else can read it.`,
 		Example: `  peer backup /mnt/backup/alice --home alice

@@ -11,8 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
 	"grapevine/block"
 	"grapevine/internal/files/diskwatch"
@@ -51,8 +49,7 @@ func (d directory) remedy() string {
 func (d directory) list() (firsts []uint64, err error) {
 	entries, err := os.ReadDir(d.path)
 	for _, e := range entries {
-		digits, isSegment := strings.CutSuffix(e.Name(), segmentSuffix)
-		if first, err := strconv.ParseUint(digits, 10, 64); isSegment && err == nil {
+		if first, isSegment := SegmentHeight(e.Name()); isSegment {
 			firsts = append(firsts, first)
 		}
 	}
@@ -93,12 +90,18 @@ type layout struct {
 }
 
 // scan reads a whole segment, and calls each for its records.
-func (d directory) scan(first uint64, each func(*Record)) (l layout, err error) {
-	path := d.file(first, segmentSuffix)
-	raw, err := os.ReadFile(path)
-	if err == nil {
-		l.seed, err = d.checkHead(path, raw)
+func (d directory) scan(first uint64, each func(*Record)) (layout, error) {
+	raw, err := os.ReadFile(d.file(first, segmentSuffix))
+	if err != nil {
+		return layout{}, err
 	}
+	return d.parse(first, raw, each)
+}
+
+// parse is scan for a segment that has been read.
+func (d directory) parse(first uint64, raw []byte, each func(*Record)) (l layout, err error) {
+	path := d.file(first, segmentSuffix)
+	l.seed, err = d.checkHead(path, raw)
 	if err != nil {
 		return l, err
 	}
@@ -214,8 +217,8 @@ func Verify(path string, network block.ID, each func(*Record)) error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if l.torn || !bytes.Equal(index, encodeIndex(l.offsets)) {
-			return d.damaged(d.file(first, segmentSuffix), "its %d valid records do not match its index file", len(l.offsets)-1)
+		if err := d.checkIndex(first, l, index); err != nil {
+			return err
 		}
 	}
 	return nil

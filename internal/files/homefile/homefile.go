@@ -68,6 +68,7 @@ var Entries = []Entry{
 	{Name: Ledger},
 	{Name: Journal},
 	{Name: Snapshots},
+	{Name: Results},
 	{Name: Lock},
 	{Name: Evidence},
 	{Name: Neighbours},
@@ -81,7 +82,6 @@ var Entries = []Entry{
 	{VoteLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
 	{LockUsed, "it matters only if the lock is lost, which the backup has"},
 	{LogUsed, "a restored orderer does not count as new anyway"},
-	{Results, "they follow from the blocks, and the application's replay gives them again"},
 	{GatewayIndex, "the gateway builds it again from the blocks and their results"},
 	{Witness, "the key may have voted since the backup"},
 	{Incarnation, "the clock gives a higher one"},
@@ -106,7 +106,7 @@ func IsLitter(name string) bool {
 
 // The files of a backup, besides its archives.
 const (
-	// BackupTar has all entries of the home but the ledger and the snapshots.
+	// BackupTar has all entries of the home but the ledger, the snapshots and the results.
 	BackupTar = "home.tar"
 	// BackupMarkPrefix, followed by a peer ID, names an empty file. It identifies the backup also if BackupTar is lost or damaged.
 	BackupMarkPrefix = "backup-of-"

@@ -3,7 +3,6 @@ package proof
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -40,22 +39,19 @@ func toText(subject, begin, end string, raw []byte) []byte {
 	return b.Bytes()
 }
 
-// ParseText returns the proof in a text, which is what Proof.Text returns, or the API's answer in JSON. It verifies nothing.
+// ParseText returns the proof in a text, which is what Proof.Text returns, or the API's answer in JSON. It refuses an answer whose
+// other fields contradict the proof. It does not verify the proof.
 func ParseText(text []byte) (*Proof, error) {
-	var answer struct{ Proof string }
-	if !bytes.Contains(text, []byte(beginMark)) && json.Unmarshal(text, &answer) == nil && answer.Proof != "" {
-		return parseBase64([]byte(answer.Proof), Decode)
+	if isAnswer(text) {
+		return parseAnswer(text, txField, Decode, (*Proof).facts)
 	}
 	return parseBetween(text, beginMark, endMark, Decode)
 }
 
-// ParseResultText returns the result proof in a text, which is what Result.Text returns, or the API's answer in JSON. It verifies nothing.
+// ParseResultText is like ParseText, for what Result.Text returns, and for the API's result proofs and certificates.
 func ParseResultText(text []byte) (*Result, error) {
-	var answer struct {
-		Proof string `json:"result_proof"`
-	}
-	if !bytes.Contains(text, []byte(beginResultMark)) && json.Unmarshal(text, &answer) == nil && answer.Proof != "" {
-		return parseBase64([]byte(answer.Proof), DecodeResult)
+	if isAnswer(text) {
+		return parseAnswer(text, resultField, DecodeResult, (*Result).facts)
 	}
 	return parseBetween(text, beginResultMark, endResultMark, DecodeResult)
 }
@@ -67,8 +63,9 @@ func parseBetween[P any](text []byte, begin, end string, decode func([]byte) (*P
 	if !isComplete {
 		return nil, fmt.Errorf("it has no complete proof, which begins with the line %s and ends with the line %s", begin, end)
 	}
-	if bytes.Count(text, []byte(beginMark))+bytes.Count(text, []byte(beginResultMark)) > 1 {
-		return nil, errors.New("it has several proofs: put each into a file of its own")
+	marks := bytes.Count(text, []byte(beginMark)) + bytes.Count(text, []byte(beginResultMark))
+	if marks > 1 || proofField.Match(text) {
+		return nil, errSeveralProofs
 	}
 	return parseBase64(content, decode)
 }

@@ -165,7 +165,8 @@ signatures, give --min-rules the number of the rules that removed them.
 FILE may also have the hexadecimal proof of an equivocation, from an orderer's status or
 log. It shows that an orderer has voted for two blocks in one round.
 
-If the proof is not valid, the exit code is 6.`,
+FILE may be the API's answer in JSON too. If the proof is not valid, or a field beside it
+contradicts it, the exit code is 6.`,
 		Example: `  peer proof verify proof-6f0c1a2b.pem
   peer proof verify receipt.pem --genesis mynet/genesis.json
   peer proof verify result-6f0c1a2b.pem --min-rules 3

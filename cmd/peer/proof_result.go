@@ -16,7 +16,7 @@ import (
 )
 
 // resultProofStart matches the beginning of a result proof, as a file or as the API's answer.
-var resultProofStart = regexp.MustCompile(`-----BEGIN GRAPEVINE RESULT PROOF-----|"result_proof"\s*:`)
+var resultProofStart = regexp.MustCompile(`-----BEGIN GRAPEVINE RESULT PROOF-----|(?i)"result_?proof"\s*:`)
 
 func (v *proofVerifier) verifyResult(text []byte) (*resultProofReport, error) {
 	p, err := proof.ParseResultText(text)

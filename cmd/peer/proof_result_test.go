@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -58,6 +59,20 @@ func TestLargeProofOfAResult(t *testing.T) {
 	other := filepath.Join(dir, "other")
 	clitest.Write(t, certificate, other)
 	printed(t, verify(other), hash, digest)
+
+	// This also fails if the API gains a field that nobody compares with the proof.
+	var fields map[string]any
+	testkit.NoError(t, json.Unmarshal([]byte(certificate), &fields))
+	for name := range fields {
+		altered := maps.Clone(fields)
+		altered[name] = "00"
+		text := testkit.Must(json.Marshal(altered))
+		clitest.Write(t, string(text), other)
+		verify(other).Want(t, cli.ExitCheckFailed)
+		if _, err := proofs.VerifyResult(g, text); err == nil {
+			t.Errorf("the Go client accepts another %s", name)
+		}
+	}
 
 	fetched.Code++
 	clitest.Write(t, string(fetched.Text()), other)

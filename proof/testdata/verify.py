@@ -283,11 +283,16 @@ def main() -> None:
         text = f.read()
     if "-----BEGIN GRAPEVINE RESULT PROOF-----" in text:
         sys.exit("this is a result proof: use docs/spec/verifier with --result-proof")
-    if "-----BEGIN GRAPEVINE PROOF-----" in text:
-        text = text.split("-----BEGIN GRAPEVINE PROOF-----")[1].split("-----END GRAPEVINE PROOF-----")[0]
-    else:  # the answer of the API
-        text = json.loads(text).get("proof") if text.lstrip().startswith("{") else None
+    if text.lstrip("\ufeff \t\r\n").startswith("{"):  # the answer of the API
+        fields = json.loads(text, object_pairs_hook=list)
+        text = dict(fields).get("proof")
         require(text, "the file has no proof")
+        require(len(fields) == 1, "the file has other fields than the proof, which this script does not check")
+    else:
+        _, *proofs = text.split("-----BEGIN GRAPEVINE PROOF-----")
+        require(proofs, "the file has no proof")
+        require(len(proofs) == 1, "the file has several proofs")
+        text = proofs[0].split("-----END GRAPEVINE PROOF-----")[0]
     print(json.dumps(verify(genesis, base64.b64decode("".join(text.replace(">", "").split()), validate=True))))
 
 

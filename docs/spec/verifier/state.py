@@ -108,6 +108,7 @@ def check_certificate(rules: Rules, domain: str, content: bytes, encoded_signatu
 
 def read_proof_file(content: bytes) -> bytes:
     require(BEGIN_MARK in content, "the file has no result proof")
+    require(not content.lstrip(b"\xef\xbb\xbf \t\r\n").startswith(b"{"), "the file is JSON, whose fields this verifier does not check")
     _, _, after_mark = content.partition(BEGIN_MARK)
     require(BEGIN_MARK not in after_mark, "the file has several result proofs")
     require(END_MARK in after_mark, "the result proof has no end mark")

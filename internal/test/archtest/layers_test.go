@@ -62,7 +62,7 @@ var exact = map[string]struct{ imports, why string }{
 	"coding":                          {"", "a code is of bytes, and knows nothing of what they are"},
 	"block":                           {"coding", "the data is at the bottom: whoever wants to check a block needs the standard library and the code alone"},
 	"chain":                           {"block block/sig coding genesis", "a core: what holds at each height, and which block is valid, for everybody who asks; no disk, no network, no clock"},
-	"proof":                           {"block block/sig chain internal/app/certificate", "a core: a proof is verified years later, with the genesis alone"},
+	"proof":                           {"block block/sig chain genesis internal/app/certificate", "a core: a proof is verified years later, with the genesis alone"},
 	"p2p/wire":                        {"block p2p/wire/wirepb", "what peers say to each other must be usable by cores and decoders, without a network"},
 	"p2p/membership":                  {"block p2p/membership/memberpb p2p/wire", "a core: it knows peers by key, and no network"},
 	"dissemination/deadline":          {"", "cores reckon deadlines and time-outs alike, and it knows nothing of what is due"},

@@ -80,6 +80,9 @@ func (n *node) followBlocks(ctx context.Context, req *apipb.FollowBlocksRequest,
 	if err != nil {
 		return err
 	}
+	if err := cursor.beginInLedger(ctx); err != nil {
+		return err
+	}
 	beginsAtTip := req.Watch.GetFrom() == 0 && !cursor.isRange()
 
 	ctx, done, err := n.startStream(ctx)

@@ -57,11 +57,30 @@ func (n *node) newStreamCursor(from uint64, parent string, req *apipb.StreamOpti
 		}
 		c.parent = id.String()
 	}
-
-	if c.next < n.cfg.Ledger.Base() && c.since.IsZero() {
-		return nil, n.notFound(c.next)
-	}
 	return c, nil
+}
+
+// beginInLedger returns an error if the node has pruned something that the reader has not had. The ledger keeps the header
+// of the last pruned block, which shows whether a cursor in that block is after all its transactions.
+func (c *streamCursor) beginInLedger(ctx context.Context) error {
+	base := c.node.cfg.Ledger.Base()
+	if c.next+1 == base && c.index > 0 {
+		h, err := c.header(c.next)
+		if err != nil {
+			return err
+		}
+		if err := c.checkChain(ctx); err != nil {
+			return err
+		}
+		if c.index >= h.TxCount {
+			c.pass(h.Height, h.ID().String())
+		}
+	}
+
+	if c.next < base && c.since.IsZero() { // with since, skipEarlyBlocks decides
+		return c.node.notFound(c.next)
+	}
+	return nil
 }
 
 // warning returns a text if the cursor follows a block that the node does not have yet.
@@ -247,7 +266,7 @@ func (c *streamCursor) skipEarlyBlocks() (moved bool, err error) {
 		c.since = time.Time{} // no later block can be too early
 		return false, nil
 	}
-	if first == lowest {
+	if first == lowest && !c.isEarly(lowest-1) {
 		return false, connect.NewError(connect.CodeNotFound, fmt.Errorf(
 			"the blocks below %d are no longer held, and some may have been made since %s: begin later, or ask another node",
 			lowest, timeView(c.since)))
@@ -259,4 +278,10 @@ func (c *streamCursor) skipEarlyBlocks() (moved bool, err error) {
 	}
 	c.pass(first-1, id)
 	return true, nil
+}
+
+// isEarly reports whether a block is known to have been made before since. It also works for the last pruned block.
+func (c *streamCursor) isEarly(height uint64) bool {
+	h, err := c.header(height)
+	return err == nil && h.Time().Before(c.since)
 }

@@ -157,6 +157,9 @@ func (n *node) followTxs(ctx context.Context, req *apipb.FollowTxsRequest, start
 	if err != nil {
 		return err
 	}
+	if err := s.beginInLedger(ctx); err != nil {
+		return err
+	}
 	s.send = send
 
 	ctx, done, err := n.startStream(ctx)

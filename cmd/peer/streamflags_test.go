@@ -50,6 +50,9 @@ func TestWatchCommandsHaveResultsRangesAndCheckpoints(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &failed); err != nil || failed.Result.Code != 2 {
 		t.Fatalf("it printed %s: %v", out, err)
 	}
+	if failed.Next != "3.1" || !strings.HasPrefix(failed.Checkpoint, "4@") {
+		t.Fatalf("the last match of block 3 has %+v, want a checkpoint that does not need the block", failed.watchedPlace)
+	}
 
 	for line, pattern := range map[string]string{
 		"tx watch --to 4 --successful":                    `^.*"a=1", code 0.*\n.*"c=3", code 0.*\n$`,
@@ -67,7 +70,7 @@ func TestWatchCommandsHaveResultsRangesAndCheckpoints(t *testing.T) {
 	otherID := strings.Repeat("1", 64)
 	run("tx watch --to 4").Want(t, cli.ExitOK, "have failed in the application")
 	run("tx watch --from 500.1@"+otherID[:16]).Want(t, cli.ExitCheckFailed, "another chain")
-	run("tx watch --from "+strings.Replace(failed.Checkpoint, "3", "4", 1)).Want(t, cli.ExitCheckFailed, "another chain")
+	run("tx watch --from "+strings.Replace(failed.Checkpoint, "4", "5", 1)).Want(t, cli.ExitCheckFailed, "another chain")
 	run("block watch --from 5 --parent "+otherID).Want(t, cli.ExitCheckFailed, "another chain")
 	for _, flags := range []string{"--to 0", "--from 9 --to 3", "--since=", "--since today --until today", "--from " + failed.Checkpoint[:40]} {
 		run("tx watch "+flags).Want(t, cli.ExitUsage)

@@ -77,6 +77,17 @@ type watchedPlace struct {
 	Checkpoint string `json:"checkpoint"`
 }
 
+// placeAfter returns where a stream continues after a transaction. The checkpoint of a block's last match is after that
+// block, so that it stays usable when the block is pruned.
+func placeAfter(peers *failover.Peers, res *apipb.WatchTxsResponse, t *apipb.PlacedTx) watchedPlace {
+	next := peers.AfterTx(res, t)
+	checkpoint := next
+	if t == res.Txs[len(res.Txs)-1] {
+		checkpoint = peers.AfterBlock(res)
+	}
+	return watchedPlace{next.Place(), checkpoint.String()}
+}
+
 func (w *txWatch) run(cmd *cobra.Command, _ []string) error {
 	from, err := failover.ParseCursor(w.from)
 	if err != nil {
@@ -115,7 +126,7 @@ func (w *txWatch) follow(cmd *cobra.Command, peers *failover.Peers, stream failo
 			if printed == 0 && !mindsFailures && peers.HasApp() {
 				fmt.Fprintln(cmd.ErrOrStderr(), "note: this includes transactions that have failed in the application: add --results or --successful")
 			}
-			if err := w.print(cmd, res, t, peers.AfterTx(res, t)); err != nil {
+			if err := w.print(cmd, res, t, placeAfter(peers, res, t)); err != nil {
 				return err
 			}
 
@@ -133,7 +144,7 @@ func (w *txWatch) printProgress(cmd *cobra.Command, next failover.Cursor) error 
 	return w.out.Print(cmd, line, func(out io.Writer) { fmt.Fprintf(out, "no match below %s\n", line.Next) })
 }
 
-func (w *txWatch) print(cmd *cobra.Command, res *apipb.WatchTxsResponse, t *apipb.PlacedTx, next failover.Cursor) error {
+func (w *txWatch) print(cmd *cobra.Command, res *apipb.WatchTxsResponse, t *apipb.PlacedTx, next watchedPlace) error {
 	line := watchedTx{
 		Height:       res.Height,
 		Index:        t.Index,
@@ -142,7 +153,7 @@ func (w *txWatch) print(cmd *cobra.Command, res *apipb.WatchTxsResponse, t *apip
 		Sender:       t.Tx.GetSender(),
 		Payload:      append([]byte{}, t.Tx.GetPayload()...),
 		Result:       resultOf(t.Result),
-		watchedPlace: watchedPlace{next.Place(), next.String()},
+		watchedPlace: next,
 	}
 	return w.out.Print(cmd, line, func(out io.Writer) {
 		fmt.Fprintf(out, "%s  %d.%d  %.8s  from %.8s  %s%s\n", shortTime(line.Time, toMillisecond),

@@ -87,6 +87,7 @@ func streamCases(t *testing.T, w *world) []streamCase {
 	addr := w.plain.APIAddr()
 	older := []string{startFilter(t, addr, likeOlderPeer)}
 	dropping := []string{startFilter(t, addr, dropResults)}
+	pruned := []string{w.startPruned(t, 4).APIAddr()}
 	const successful, successes = `"successful":true,"to":4`, "a=1(0 set) c=3(0 set)"
 
 	return []streamCase{
@@ -96,6 +97,11 @@ func streamCases(t *testing.T, w *world) []streamCase {
 		{name: "times", filter: fmt.Sprintf(`"since":%q,"until":%q`, after[0], after[1]), want: "b=fail"},
 		{name: "after a block", checkpoint: at("4", 3), filter: `"to":4`, want: "c=3"},
 		{name: "within a block", checkpoint: at("3.1", 3), filter: `"to":4`, want: "c=3"},
+		{name: "after a pruned block", peers: pruned, checkpoint: at("4", 3), filter: `"to":4`, want: "c=3"},
+		{name: "at the end of a pruned block", peers: pruned, checkpoint: at("3.1", 3), filter: `"to":4`, want: "c=3"},
+		{name: "before a pruned block", peers: pruned, checkpoint: at("2.1", 2), outcome: "Pruned"},
+		{name: "a time after a pruned block", peers: pruned, filter: fmt.Sprintf(`"since":%q,"to":4`, after[1]), want: "c=3"},
+		{name: "a time before a pruned block", peers: pruned, filter: fmt.Sprintf(`"since":%q`, after[0]), outcome: "Pruned"},
 		{name: "at the end", checkpoint: at("5", 4), filter: `"to":4`},
 		{name: "beyond the tip", checkpoint: "6", filter: `"to":5`, warnings: 1},
 		{name: "a misspelt option", only: "js", checkpoint: "4", filter: `"to":4,"sender":"x"`, want: "c=3", warnings: 1},

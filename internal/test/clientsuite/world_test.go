@@ -21,6 +21,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/api/access"
 	"grapevine/internal/test/testkit"
+	"grapevine/ledger"
 	"grapevine/node"
 )
 
@@ -99,8 +100,21 @@ func (w *world) startPeer(t *testing.T, certificate string) *peer {
 	return p
 }
 
+// startPruned starts a member of the first network that has only the last block. An application would retain the others.
+func (w *world) startPruned(t *testing.T, height uint64) *peer {
+	p := launch(t, node.Config{Key: sig.Generate(), Genesis: w.plain.cfg.Genesis, Bootstrap: w.plain.Addrs()})
+	testkit.Wait(t, "the member has the chain", func() bool { return p.Tip().Height == height })
+	testkit.NoError(t, p.PruneNow(ledger.Keep{Blocks: 1}))
+	return p
+}
+
 func start(t *testing.T, cfg node.Config) *peer {
-	cfg.Listen, cfg.API, cfg.App = []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, "127.0.0.1:0", &register{values: map[string][]byte{}}
+	cfg.App = &register{values: map[string][]byte{}}
+	return launch(t, cfg)
+}
+
+func launch(t *testing.T, cfg node.Config) *peer {
+	cfg.Listen, cfg.API = []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, "127.0.0.1:0"
 	cfg.Logger = testkit.Logger(t, "the node")
 	p := &peer{Node: testkit.Must(node.New(cfg)), cfg: cfg}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -23,7 +23,8 @@ type input struct {
 func (in *input) isOpen() bool { return in.pipe != nil }
 
 // each calls use with all payloads at once, or with each batch that arrives in an open pipe, until there is an error.
-func (in *input) each(use func([]traffic.Line) error) error {
+// If the pipe fails, the error names the lines that were used, with a verb such as "sent".
+func (in *input) each(verb string, use func([]traffic.Line) error) error {
 	if !in.isOpen() {
 		in.warnOfSigned(in.lines)
 		return use(in.lines)
@@ -32,7 +33,7 @@ func (in *input) each(use func([]traffic.Line) error) error {
 	for !in.pipe.Done() {
 		lines, err := in.pipe.Next(in.cmd.Context())
 		if err != nil {
-			return in.from.explain(in.cmd, err)
+			return errors.Join(in.from.explain(in.cmd, err), in.pipe.Used(verb))
 		}
 		if len(lines) == 0 {
 			continue

@@ -56,6 +56,22 @@ func TestOpenPipeIsSubmittedAsItArrives(t *testing.T) {
 	}
 }
 
+// A valid line that arrives together with the invalid one is not sent either.
+func TestFailedPipeNamesTheLinesThatWereSent(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	d := newDesk(t)
+	_, stdin, wait := withOpenPipe(t, "tx", "submit", "-", "--api", d.addr)
+	fmt.Fprint(stdin, "one\n")
+	d.awaitTaken(t, 1)
+	fmt.Fprint(stdin, "two\nZo\xeb\n")
+
+	wait().Want(t, cli.ExitUsage, "line 3", "only line 1 of the standard input was sent")
+	if !slices.Equal(d.taken(), []string{"one"}) {
+		t.Errorf("the node has got %q", d.taken())
+	}
+}
+
 func TestRejectsGetTheRestOfAFailedPipe(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
@@ -66,7 +82,7 @@ func TestRejectsGetTheRestOfAFailedPipe(t *testing.T) {
 	fmt.Fprint(stdin, "Zo\xeb\nlast\n")
 	stdin.Close()
 
-	wait().Want(t, cli.ExitUsage, "line 3")
+	wait().Want(t, cli.ExitUsage, "line 3", "only lines 1 to 2 of the standard input were sent")
 	if rest := clitest.Read(t, cmd.Dir, "rest"); rest != "odd\nZo\xeb\nlast\n" {
 		t.Errorf("the rejects are %q", rest)
 	}

@@ -18,7 +18,8 @@ type target struct {
 	home        string  // directory of the node
 	dir         *string // directory of a testnet
 	credentials *credentials
-	peer        int // number of a peer of this testnet
+	peer        int  // number of a peer of this testnet
+	needsHome   bool // the command has found the peer of GRAPEVINE_HOME, and must not move to another
 }
 
 // targetFlags adds the flags that select a node: --api, --home, or --dir and --peer.
@@ -33,10 +34,13 @@ func targetFlags(cmd *cobra.Command) *target {
 
 // dial returns a client of the node.
 func (t *target) dial() (*api.Client, error) {
-	if t.usesHome() {
+	given := t.cmd.Flags().Changed
+	if given("home") || t.needsHome {
 		return t.dialHome()
 	}
-	given := t.cmd.Flags().Changed
+	if t.prefersHome() {
+		return t.dialHomeOrDefault()
+	}
 	if !given("dir") && !given("peer") {
 		return t.credentials.dial(*t.addr)
 	}

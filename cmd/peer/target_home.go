@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"grapevine/api"
 	"grapevine/cmd/internal/cli"
@@ -19,27 +20,34 @@ import (
 // addressFlags are the flags that select a node without its home.
 var addressFlags = []string{"api", "dir", "peer"}
 
-// usesHome reports whether a home selects the node. GRAPEVINE_HOME counts only if nothing else does. Mere clients have
-// that variable too: in the container image it names an empty directory, and on a server the home of another user. Any
-// other fault of the home is an error, since another peer may have the default address.
-func (t *target) usesHome() bool {
-	given := t.cmd.Flags().Changed
-	if given("home") {
-		return true
-	}
-	if t.home == "" || slices.ContainsFunc(addressFlags, given) || os.Getenv("GRAPEVINE_API") != "" {
-		return false
+// errOtherPeer means that a home's address belongs to another peer now.
+var errOtherPeer = errors.New("another peer answers")
+
+// prefersHome reports whether GRAPEVINE_HOME is set, and nothing else selects the node.
+func (t *target) prefersHome() bool {
+	return t.home != "" && !slices.ContainsFunc(addressFlags, t.cmd.Flags().Changed) && os.Getenv("GRAPEVINE_API") == ""
+}
+
+// dialHomeOrDefault returns a client of the peer of GRAPEVINE_HOME if that runs, and otherwise of the default address: scripts
+// set the variable to prepare a home while they ask another peer. The choice holds for the rest of the command.
+func (t *target) dialHomeOrDefault() (*api.Client, error) {
+	client, err := t.dialHome()
+	if err == nil || mayRun(t.home, err) {
+		t.needsHome = true
+		return client, err
 	}
 
-	if _, err := os.Stat(t.home); errors.Is(err, fs.ErrNotExist) {
-		return true
-	}
-	key, err := os.Open(filepath.Join(t.home, keyFile))
-	if err == nil {
-		key.Close()
-	}
-	isMereClient := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
-	return !isMereClient
+	fmt.Fprintf(t.cmd.ErrOrStderr(), "using the peer at %s, since no running peer was found in %s (GRAPEVINE_HOME)\n", *t.addr, t.home)
+	t.home = ""
+	return t.credentials.dial(*t.addr)
+}
+
+// mayRun reports whether a home's peer may be running although dialHome has failed, as when it hangs or refuses the
+// credentials. A peer that stops deletes its address from the home, unless it is killed.
+func mayRun(home string, dialErr error) bool {
+	isNoHome := errors.Is(dialErr, fs.ErrNotExist) || errors.Is(dialErr, fs.ErrPermission)
+	hasLeftAddress := errors.Is(dialErr, syscall.ECONNREFUSED) || errors.Is(dialErr, errOtherPeer)
+	return apiconn.AddressOf(home) != "" && !isNoHome && !hasLeftAddress
 }
 
 // dialHome returns a client of the home's peer, after it has checked that this peer is the one that answers.
@@ -75,8 +83,8 @@ func (t *target) dialHome() (*api.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the peer of %s: %w", t.home, err)
 	}
-	return nil, errkind.Unreachablef("the peer of %s does not run, and another peer answers at %s: set another api in its %s, and run %s",
-		t.home, addr, configFile, startCommandText(t.home))
+	return nil, errkind.Unreachablef("the peer of %s does not run, and %w at %s: set another api in its %s, and run %s",
+		t.home, errOtherPeer, addr, configFile, startCommandText(t.home))
 }
 
 // addressOfHome returns the address on which a home's peer has last listened, or else the one in its settings.

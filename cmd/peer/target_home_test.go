@@ -1,6 +1,8 @@
 package main
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -9,6 +11,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/testkit"
 )
 
@@ -40,27 +43,79 @@ func TestHomeSelectsItsOwnPeer(t *testing.T) {
 	peerIn(t, dir, "health --home bob").Want(t, cli.ExitFailed, "another peer answers")
 }
 
-func TestHomeVariableYieldsToAnAddress(t *testing.T) {
-	home := inited(t, "--home", filepath.Join(t.TempDir(), "alice")).Home
-	damaged := t.TempDir()
-	clitest.Write(t, "no key", damaged, keyFile)
+// targetWithHomeVariable returns a target whose default address is another than that of real peers, and what it prints.
+func targetWithHomeVariable(t *testing.T, home, defaultAddr string) (*target, *strings.Builder) {
+	t.Setenv("GRAPEVINE_HOME", home)
+	t.Setenv("GRAPEVINE_API", "")
+	said := new(strings.Builder)
+	at := targetFlags(new(cobra.Command))
+	at.cmd.SetContext(t.Context())
+	at.cmd.SetErr(said)
+	*at.addr = defaultAddr
+	return at, said
+}
 
+func TestHomeVariableSelectsOnlyARunningPeer(t *testing.T) {
+	testkit.Slow(t)
+	other := started(t)
+	wantPeer := func(home, want string) *target {
+		t.Helper()
+		at, said := targetWithHomeVariable(t, home, other.api)
+		for range 2 {
+			client, err := at.dial()
+			testkit.NoError(t, err)
+			client.Close()
+			saysSoOnce := strings.Count(said.String(), "using the peer at "+other.api) == 1
+			if client.Addr() != want || saysSoOnce != (want == other.api) {
+				t.Errorf("%s selects %s, and prints %q: want %s", home, client.Addr(), said, want)
+			}
+		}
+		return at
+	}
+
+	addr, flags := loopback(t)
+	n := &runningNode{home: filepath.Join(t.TempDir(), "bob"), api: addr}
+	wantPeer(n.home, other.api)
+	peer(t, "key", "new", "--home", n.home).Want(t, cli.ExitOK)
+	wantPeer(n.home, other.api)
+	inited(t, "--home", n.home, "--alone", "--api", addr)
+	wantPeer(n.home, other.api)
+
+	n.start(t, flags...)
+	longRunning := wantPeer(n.home, addr)
+	n.stop(t)
+	if _, err := longRunning.dial(); err == nil {
+		t.Error("a command has moved to another peer")
+	}
+
+	for _, lastAddr := range []string{addr, other.api} { // of a killed peer
+		clitest.Write(t, "token\n"+lastAddr+"\n", n.home, homefile.Cookie)
+		wantPeer(n.home, other.api)
+	}
+
+	failing := httptest.NewServer(http.NotFoundHandler())
+	defer failing.Close()
+	clitest.Write(t, "token\n"+failing.Listener.Addr().String()+"\n", n.home, homefile.Cookie)
+	at, _ := targetWithHomeVariable(t, n.home, other.api)
+	if _, err := at.dial(); err == nil {
+		t.Error("another peer replaces one that listens, and fails")
+	}
+}
+
+func TestHomeVariableYieldsToAnAddress(t *testing.T) {
+	t.Setenv("GRAPEVINE_HOME", t.TempDir())
 	for _, c := range []struct {
-		home, addr, flags string
-		want              bool
+		addr, flags string
+		want        bool
 	}{
-		{home, "", "", true},
-		{damaged, "", "", true},
-		{home + "-mistyped", "", "", true},
-		{home, "127.0.0.1:1", "", false},
-		{home, "", "--peer 1", false},
-		{t.TempDir(), "", "", false},
+		{"", "", true},
+		{"127.0.0.1:1", "", false},
+		{"", "--peer 1", false},
 	} {
-		t.Setenv("GRAPEVINE_HOME", c.home)
 		t.Setenv("GRAPEVINE_API", c.addr)
 		at := targetFlags(new(cobra.Command))
 		testkit.NoError(t, at.cmd.ParseFlags(strings.Fields(c.flags)))
-		if at.usesHome() != c.want {
+		if at.prefersHome() != c.want {
 			t.Errorf("want %+v", c)
 		}
 	}

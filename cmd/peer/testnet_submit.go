@@ -121,7 +121,7 @@ func (s *lineSubmission) run(cmd *cobra.Command, path string) error {
 	}
 
 	s.res.Rejects = []int{}
-	err = in.each(func(lines []traffic.Line) error { return s.deliver(cmd.Context(), lines) })
+	err = in.each("sent", func(lines []traffic.Line) error { return s.deliver(cmd.Context(), lines) })
 	if err == nil && s.res.Lines == 0 {
 		return errEmpty
 	}

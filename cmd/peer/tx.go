@@ -175,7 +175,7 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 	if tally.streams {
 		signal.Ignore(syscall.SIGPIPE) // the rejects must be written even if the output's reader has exited
 	}
-	err = in.each(func(lines []traffic.Line) error {
+	err = in.each("sent", func(lines []traffic.Line) error {
 		res, err := s.deliver(cmd, peers, key, lines)
 		return errors.Join(err, tally.add(res, lines))
 	})

@@ -98,7 +98,7 @@ func (s *signing) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 
-	return in.each(func(lines []traffic.Line) error {
+	return in.each("signed", func(lines []traffic.Line) error {
 		if in.isOpen() && s.network.path == "" { // the chain grows meanwhile
 			signer, _, err = s.signer(cmd)
 			if err != nil {

@@ -117,6 +117,17 @@ func (p *Pipe) EndsWithin(ctx context.Context, patience time.Duration) bool {
 // Done reports whether the whole input has been returned.
 func (p *Pipe) Done() bool { return p.ended && p.readErr == nil && len(p.pending) == 0 }
 
+// Used returns an error that names the lines that Next has returned. The verb says what became of them, such as "sent".
+func (p *Pipe) Used(verb string) error {
+	switch p.taken {
+	case 0:
+		return fmt.Errorf("no line of %s was %s", p.name, verb)
+	case 1:
+		return fmt.Errorf("only line 1 of %s was %s: leave it out if you repeat the command", p.name, verb)
+	}
+	return fmt.Errorf("only lines 1 to %d of %s were %s: leave them out if you repeat the command", p.taken, p.name, verb)
+}
+
 // Unread returns an error that says where the input was left, or nil if the pipe is done.
 func (p *Pipe) Unread() error {
 	if p.Done() {

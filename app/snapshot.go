@@ -11,11 +11,17 @@ import (
 type Snapshotter interface {
 	// Snapshot captures the committed state. It must be quick, since the next block waits for it. Only calls to earlier views may
 	// overlap it. An error or a panic abandons this snapshot, and the node continues.
+	//
+	// The node also calls it at height 0 before a restore, and after a restore that has failed or was interrupted, to see what that
+	// has left. It stores no such snapshot, and an error is a valid answer.
 	Snapshot(ctx context.Context) (Snapshot, error)
 
 	// Restore replaces the whole state, including what an interrupted Restore has left, by what Snapshot.Write has written at some
 	// replica. The node has verified every byte. Info must then report the snapshot's height and hash. An application that stores its
 	// state must make it durable before it returns. No other call overlaps Restore, and it has no time limit.
+	//
+	// After an error the node tries other snapshots. It then replays the chain, if it has the blocks and the empty state writes the
+	// same bytes as before. A pruned node cannot replay, so a new version of the program must read its predecessor's format.
 	Restore(ctx context.Context, r io.Reader) error
 }
 

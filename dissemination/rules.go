@@ -25,6 +25,7 @@ type chainView struct {
 	decisions        atomic.Pointer[finality.Decisions] // see publishFinality
 	progress         atomic.Pointer[catchup.Progress]   // how far this peer has caught up
 	firstAvailable   atomic.Uint64                      // height of the neighbours' oldest block if no member has the next block any more; otherwise 0
+	laterState       atomic.Pointer[chain.State]        // see Driver.LaterState; nil: there is none
 	highestSigned    atomic.Uint64                      // greatest height of an announced header
 	highestSignedAt  atomic.Int64                       // when it was announced, in Unix nanoseconds
 	outdatedSoftware atomic.Pointer[unknownChange]      // see reportOutdated; nil: this software can apply all changes so far

@@ -51,6 +51,24 @@ func (l *loop) beginAnew(first uint64) bool {
 	return true
 }
 
+// LaterState returns the latest verified state of the chain. If the ledger lacks its next block and may not skip, that is the state of
+// a neighbour's snapshot. A call then also requests a newer one for later calls.
+func (d *Driver) LaterState() *chain.State {
+	state := d.cfg.Ledger.State()
+	if later := d.view.laterState.Load(); later != nil && later.Tip.Height > state.Tip.Height {
+		state = later
+	}
+
+	d.post(func(l *loop, now time.Time) {
+		height := min(l.view.progress.Load().Confirmed, l.view.maxSnapshot())
+		isStranded := l.view.firstAvailable.Load() > 0 && l.view.halted() == nil
+		if isStranded && height > state.Tip.Height {
+			l.core.NewBaseBetween(now, state.Rules().Limits.MaxLifetime, height, l.view.maxSnapshot())
+		}
+	})
+	return state
+}
+
 // snapshotInterval is the minimum interval between two snapshots for one peer. All closing blocks are read from the disk.
 const snapshotInterval = 4 * rangeInterval
 
@@ -192,6 +210,7 @@ func (cm *committer) install(p *snapshotPages) error {
 	l := cm.cfg.Ledger
 	err := ledger.ErrKeepsBlocks
 	if p.state.Extends(l.State()) {
+		cm.view.laterState.Store(p.state)
 		err = l.Install(p.complete, p.state)
 	}
 	if errors.Is(err, ledger.ErrKeepsBlocks) { // it has got a block before the snapshot was complete, or has to keep more than before

@@ -119,7 +119,7 @@ func (b *backup) snapshotError() error {
 	if b.search.damage == nil {
 		return nil
 	}
-	return errkind.Invalidf("%v. All else is saved in %s. Stop the peer, and delete that snapshot's directory", b.search.damage, b.dir)
+	return errkind.Invalidf("%v. All else is saved in %s. Stop the peer, and set that snapshot aside with peer reset snapshots/NAME", b.search.damage, b.dir)
 }
 
 // removeUnlistedSnapshots deletes the snapshots that home.tar does not name: the last one, or that of a run which has failed.

@@ -57,6 +57,8 @@ type Config struct {
 	Start *chain.State
 	// Keep says how much of the chain Prune keeps: see SetKeep. If the disk is full, Open deletes the rest, and need not fail.
 	Keep Keep
+	// MayBeFull makes Open neither prune nor fail if the disk has no room for a block. The caller then calls MakeRoom.
+	MayBeFull bool
 	// Logger receives each deletion of blocks, and Badger's log lines: errors and warnings at level WARN, and all others at
 	// level DEBUG. Nil discards them.
 	Logger *slog.Logger
@@ -112,8 +114,10 @@ func Open(cfg Config) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = l.load(); err == nil {
-		err = l.makeRoom(cfg.Keep)
+	l.SetKeep(cfg.Keep)
+	err = l.load()
+	if err == nil && !cfg.MayBeFull {
+		err = l.MakeRoom(func() uint64 { return math.MaxUint64 })
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
@@ -122,9 +126,9 @@ func Open(cfg Config) (*Ledger, error) {
 	return l, nil
 }
 
-// makeRoom sets what Prune keeps. If there is too little disk space for a commit, it prunes the ledger.
-func (l *Ledger) makeRoom(keep Keep) error {
-	l.SetKeep(keep)
+// MakeRoom prunes the ledger if the disk has no room for a block, and returns an error if that does not suffice. Only then does it
+// call before, for the argument of Prune. No write may overlap it.
+func (l *Ledger) MakeRoom(before func() uint64) error {
 	newest, onDisk := l.db.spans.newest().store.(*badgerStore)
 	// Closing has freed the reservations in both logs, which the first commit takes again.
 	if !onDisk || newest.checkFree(newest.commitSpace+2*reserveStep) == nil {
@@ -132,7 +136,7 @@ func (l *Ledger) makeRoom(keep Keep) error {
 	}
 	forBlocks := newest.commitSpace
 	newest.commitSpace = newest.closeSpace // Prune makes only small commits
-	err := l.Prune(time.Now(), math.MaxUint64)
+	err := l.Prune(time.Now(), before())
 	newest.commitSpace = forBlocks
 	if err != nil {
 		return err

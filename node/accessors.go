@@ -115,7 +115,7 @@ func (n *Node) Ready() error {
 	if err := n.readyWithoutApp(); err != nil || n.app == nil {
 		return err
 	}
-	return cmp.Or(n.app.Status().Problem, n.awaitsFirstBlock())
+	return cmp.Or(n.catchup.awaitsSnapshot(), n.app.Status().Problem, n.awaitsFirstBlock())
 }
 
 // readyWithoutApp is Ready for all but the application, on which neither ordering nor dissemination depends.

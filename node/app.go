@@ -15,23 +15,28 @@ import (
 	"grapevine/chain"
 	"grapevine/internal/app/execution"
 	"grapevine/internal/app/results"
+	"grapevine/internal/files/homefile"
 	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 )
 
-// hasResults reports whether this node has an application, or had one at an earlier start.
-func (n *Node) hasResults() bool {
-	_, err := os.Lstat(n.path(resultsDir))
-	return n.cfg.App != nil || n.cfg.Dir != "" && !errors.Is(err, fs.ErrNotExist)
+// hasHadApp reports whether this node has an application, or had one at an earlier start.
+func (n *Node) hasHadApp() bool {
+	exists := func(name string) bool {
+		_, err := os.Lstat(n.path(name))
+		return n.cfg.Dir != "" && !errors.Is(err, fs.ErrNotExist)
+	}
+	return n.cfg.App != nil || exists(homefile.Results) || exists(homefile.Snapshots)
 }
 
 // openApp opens the results, and creates the application's runner. If the application is left out for one start, the ledger keeps its
 // blocks nevertheless.
 func (n *Node) openApp() error {
 	if n.cfg.App == nil {
-		if n.hasResults() {
+		if n.hasHadApp() {
 			n.ledger.Retain(n.ledger.Base())
-			n.cfg.Logger.Warn("this peer had an application, and has none now: it deletes no blocks", "remedy", "set app again, or stop the peer and delete "+n.path(resultsDir))
+			n.cfg.Logger.Warn("this peer had an application, and has none now: it deletes no blocks",
+				"remedy", "set app again, or stop the peer and run peer reset results snapshots")
 		}
 		return nil
 	}
@@ -42,7 +47,7 @@ func (n *Node) openApp() error {
 	n.closers = append(n.closers, store.Close)
 	n.app = execution.New(execution.Config{
 		App: n.cfg.App, Ledger: n.ledger, Store: store, Trust: n.cfg.AppTrust, Logger: n.cfg.Logger,
-		RefusedFile: n.path(filepath.Join(resultsDir, "refused")),
+		RefusedFile: n.path(filepath.Join(resultsDir, homefile.Refused)),
 		Network:     app.Network{ID: n.cfg.Genesis.ID(), Name: n.cfg.Genesis.ChainID, Orderers: chain.FromGenesis(n.cfg.Genesis).Orderers},
 		Dropped:     func(id block.ID) bool { return n.pool.Dropped(id) != nil },
 		Late:        n.poolChecked,

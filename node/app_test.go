@@ -18,6 +18,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/admin/repair"
 	"grapevine/internal/api/cause"
 	"grapevine/internal/test/testapp"
 	"grapevine/internal/test/testkit"
@@ -308,10 +309,9 @@ func TestLargeWrongMajorityRemovesItsApplications(t *testing.T) {
 		}
 		apps[2].Restart(0)
 		time.Sleep(10 * time.Second)
-		file := filepath.Join(w.configs[2].Dir, "results", "diverged")
-		w.awaitProblem(2, time.Second, "delete "+file)
+		w.awaitProblem(2, time.Second, "run peer reset verdict")
 		w.stopNode(2)
-		if err := os.Remove(file); err != nil {
+		if _, err := repair.Reset(w.configs[2].Dir, "verdict"); err != nil {
 			t.Fatal(err)
 		}
 		w.restart(2, func(*node.Config) {})

@@ -33,6 +33,8 @@ type catchupWatch struct {
 	*view
 	driver  *dissemination.Driver
 	trusted uint64 // the height of Config.Trust
+	// whyStranded says why the ledger does not skip blocks that no peer has. It is nil without an application.
+	whyStranded func() error
 
 	caughtUp    atomic.Bool               // see notCaughtUp
 	connectedAt atomic.Pointer[time.Time] // when this node first had a neighbour; nil: it has had none
@@ -169,7 +171,7 @@ func (w *catchupWatch) laterMember() (highest p2p.Member) {
 }
 
 // skipRemedy says how a peer continues if its neighbours have deleted the next block.
-const skipRemedy = "connect a peer that keeps older blocks (bootstrap), or give up this peer's blocks: lower keep, or move its ledger away and start it while no other lagging peer runs"
+const skipRemedy = "connect a peer that keeps older blocks (bootstrap), or give up this peer's blocks: lower keep, or move its ledger away (peer ledger reset) and start it while no other lagging peer runs"
 
 // stuck returns why this node cannot catch up, according to most members or to a bootstrap peer, or nil.
 func (w *catchupWatch) stuck() error {
@@ -183,7 +185,19 @@ func (w *catchupWatch) stuck() error {
 				m.Peer.Short(), m.Height, skipRemedy)
 		}
 	}
-	return w.driver.CatchupError()
+	return cmp.Or(w.awaitsSnapshot(), w.driver.CatchupError())
+}
+
+// awaitsSnapshot returns an error if no peer has the next block, and the ledger may not skip it for want of a snapshot of the state.
+func (w *catchupWatch) awaitsSnapshot() error {
+	lacksBlock := w.driver.CatchupError()
+	if lacksBlock == nil || w.whyStranded == nil {
+		return nil
+	}
+	if why := w.whyStranded(); why != nil {
+		return fmt.Errorf("%w; %w", why, lacksBlock)
+	}
+	return nil
 }
 
 // explain appends to an error why this node may be unable to catch up, even if only a minority of neighbours suggests that.

@@ -12,12 +12,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/app/divergence"
 	"grapevine/internal/app/execution"
 	"grapevine/internal/app/outcomes"
 	"grapevine/internal/app/results"
 	"grapevine/internal/files/diskwatch"
+	"grapevine/internal/files/homefile"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -31,6 +33,9 @@ const (
 
 // confirmedTag is the key of the tag with divergence.Verdict.Confirmation.
 const confirmedTag = p2p.ReservedTagPrefix + "confirmed"
+
+// originTag is the key of the tag with divergence.Member.Origin.
+const originTag = p2p.ReservedTagPrefix + "origin"
 
 // comparisonsPerClaim is how often a node compares the members' state hashes between two publications of its own.
 const comparisonsPerClaim = 4
@@ -75,7 +80,7 @@ func (c *stateComparison) run(ctx context.Context) error {
 			cuts = latest
 		}
 		if claim, changed := core.Publish(time.Now(), members, height, own); changed {
-			if err := errors.Join(c.host.SetReservedTag(resultsTag, claim), c.host.SetReservedTag(stateTag, divergence.Short(claim))); err != nil {
+			if err := c.publishClaim(claim); err != nil {
 				return err
 			}
 			if err := c.publishHistory(); err != nil {
@@ -102,6 +107,29 @@ func (c *stateComparison) run(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// publishClaim publishes a claim. Its origin comes first, so that no member takes a copy for a second opinion.
+func (c *stateComparison) publishClaim(claim string) error {
+	return errors.Join(
+		c.host.SetReservedTag(originTag, c.origin()),
+		c.host.SetReservedTag(resultsTag, claim),
+		c.host.SetReservedTag(stateTag, divergence.Short(claim)),
+	)
+}
+
+// origin returns this replica's divergence.Member.Origin. Whoever asks for results gets their errors.
+func (c *stateComparison) origin() string {
+	first, _ := c.history.First(c.results)
+	if first == 0 {
+		return ""
+	}
+
+	record, _ := c.results.Get(first - 1)
+	if record == nil || !record.Adopted {
+		return ""
+	}
+	return divergence.Claim(record.Height, divergence.State{Block: record.Block, Hash: record.Hash})
 }
 
 // publishConfirmation publishes a changed confirmation, but no more often than claims, since any member can cause one.
@@ -131,7 +159,8 @@ func (c *stateComparison) replicas() divergence.Network {
 			listed[p] = true
 			tags := c.host.Tags(p)
 			network.Members = append(network.Members, divergence.Member{
-				Peer: string(p), Claim: cmp.Or(tags[resultsTag], tags[stateTag]), Orderer: isOrderer, Confirmation: tags[confirmedTag],
+				Peer: string(p), Claim: cmp.Or(tags[resultsTag], tags[stateTag]), Orderer: isOrderer,
+				Confirmation: tags[confirmedTag], Origin: tags[originTag],
 			})
 		}
 	}
@@ -158,6 +187,16 @@ func (c *stateComparison) verdict() divergence.Verdict {
 		return *v
 	}
 	return divergence.Verdict{}
+}
+
+// differing returns the members whose last claims have differed.
+func (c *stateComparison) differing() (members []block.PublicKey) {
+	for _, peer := range c.verdict().Differing {
+		if key, err := p2p.KeyFromPeerID(wire.PeerID(peer)); err == nil {
+			members = append(members, key)
+		}
+	}
+	return members
 }
 
 // divergedAt returns the first height at which the application is known to be wrong, or 0.
@@ -231,7 +270,7 @@ func (c *stateComparison) explainConviction(conviction *outcomes.Conviction) err
 		difference = "other results"
 	}
 	return fmt.Errorf("the application has diverged: %d orderers have certified %s for block %d: correct the program, and %s; %s",
-		len(conviction.Signatures), difference, state.Height, c.app.RebuildAdvice(), c.remedyForWrongMajority(outcomes.ConvictionFile))
+		len(conviction.Signatures), difference, state.Height, c.app.RebuildAdvice(), c.remedyForWrongMajority())
 }
 
 // explain returns the error of a diverged replica. It advises to give the state up only while a better one is known.
@@ -241,16 +280,16 @@ func (c *stateComparison) explain(v divergence.Verdict) error {
 		remedy = "correct the program, and " + c.app.RebuildAdvice()
 	}
 	return fmt.Errorf("the application has diverged: %d of %d members have another state or other results, at height %d and later: %s; %s",
-		v.Finding.Differing, v.Finding.Members, v.First, remedy, c.remedyForWrongMajority(findingFile))
+		v.Finding.Differing, v.Finding.Members, v.First, remedy, c.remedyForWrongMajority())
 }
 
 // remedyForWrongMajority says how to end a verdict that nobody will refute. A replay does not end it, since it gives the same hashes.
-func (c *stateComparison) remedyForWrongMajority(file string) string {
+func (c *stateComparison) remedyForWrongMajority() string {
 	const cause = "if the others were wrong and no longer run the application, "
 	if c.dir == "" {
 		return cause + "restart this peer"
 	}
-	return cause + "stop this peer and delete " + filepath.Join(c.dir, file)
+	return cause + "stop this peer and run peer reset verdict"
 }
 
 // suspicionInterval is the minimum time between two warnings that a single member can cause.
@@ -258,7 +297,7 @@ const suspicionInterval = time.Minute
 
 // The results directory has findingFile while the application counts as diverged.
 const (
-	findingFile   = "diverged"
+	findingFile   = homefile.Diverged
 	findingFormat = "%d %d %d\n"
 )
 
@@ -283,7 +322,7 @@ func readFinding(dir string) (f divergence.Finding, _ error) {
 		return f, err
 	}
 	if _, err := fmt.Sscanf(string(text), findingFormat, &f.First, &f.Differing, &f.Members); err != nil || f.First == 0 {
-		return divergence.Finding{}, fmt.Errorf("%s is damaged: it records that the application has diverged: delete the file, and start the peer while the other members run, so that it compares the states again", path)
+		return divergence.Finding{}, fmt.Errorf("%s is damaged: it records that the application has diverged: run peer reset verdict, and start the peer while the other members run, so that it compares the states again", path)
 	}
 	return f, nil
 }

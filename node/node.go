@@ -142,6 +142,7 @@ func (n *Node) openParts() error {
 		func() error { return openExchange(n) },
 		func() error { return openSnapshots(n) },
 		func() error { return openOutcomes(n) },
+		func() error { return makeRoom(n) },
 		n.openOrderer,
 		n.openGateway,
 		n.addMetrics,
@@ -168,10 +169,11 @@ func (n *Node) openLedger() error {
 	}
 
 	// With Keep, the ledger may delete blocks to make room while it opens. An application may still need them.
-	mayNeedOldBlocks := n.cfg.OnBlock != nil || n.hasResults()
+	mayNeedOldBlocks := n.cfg.OnBlock != nil || n.hasHadApp()
 	if !mayNeedOldBlocks {
 		cfg.Keep = n.cfg.Keep
 	}
+	cfg.MayBeFull = n.cfg.App != nil // see makeRoom
 
 	l, err := n.openBranch(cfg)
 	if err != nil {

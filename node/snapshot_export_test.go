@@ -6,6 +6,7 @@ import (
 	"grapevine/block"
 	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/statesync"
+	"grapevine/internal/hooks/ledgerhook"
 	"grapevine/ledger"
 )
 
@@ -17,13 +18,13 @@ func SnapshotStatus(n *Node) statesync.Status {
 	return n.snapshots.Status()
 }
 
-// FillSnapshotDisk makes snapshots see a disk with little more room than the ledger needs, while isFull returns true.
-func FillSnapshotDisk(t *testing.T, isFull func() bool) {
-	t.Cleanup(func() { diskSpace = ledger.DiskSpace })
-	diskSpace = func(dir string, limits block.Limits) (free, needed uint64, err error) {
+// FillSnapshotDisk makes snapshots see a disk with so many bytes more than the ledger needs, while isFull returns true.
+func FillSnapshotDisk(t *testing.T, room uint64, isFull func() bool) {
+	t.Cleanup(func() { ledgerhook.DiskSpace = ledger.DiskSpace })
+	ledgerhook.DiskSpace = func(dir string, limits block.Limits) (free, needed uint64, err error) {
 		free, needed, err = ledger.DiskSpace(dir, limits)
 		if isFull() {
-			free = needed + 100<<20
+			free = needed + room
 		}
 		return free, needed, err
 	}

@@ -165,7 +165,7 @@ func TestLargeSnapshotAlertSurvivesARestart(t *testing.T) {
 	})
 }
 
-// The only orderer certifies its own wrong state, and prunes below it. The members have all blocks.
+// The only orderer takes a snapshot of its own wrong state. The members have all blocks.
 func TestLargeSnapshotOfAWrongStateLeavesTheOnlyOrdererRepairable(t *testing.T) {
 	withSnapshots(t, stateOptions{peers: 4, keep: 1}, func(t *testing.T, w *stateNetwork) {
 		w.listMembers()
@@ -178,7 +178,6 @@ func TestLargeSnapshotOfAWrongStateLeavesTheOnlyOrdererRepairable(t *testing.T) 
 		w.awaitProblem(0, time.Minute, "has diverged")
 
 		w.reset(0, asBefore)
-		w.refetchLedgerAsAdvised(0)
 		w.awaitEqualStates()
 	})
 }

@@ -71,7 +71,7 @@ func TestLargeSnapshotRestoreIsRepeatedAfterACrash(t *testing.T) {
 
 			w.onPoint(1, point, func(context.Context) error { return errors.New("as asked") })
 			w.apps[1].Restart(0)
-			w.awaitProblem(1, time.Minute, "its restore from a snapshot is incomplete")
+			w.awaitProblem(1, time.Minute, "as asked")
 			w.apps[1].SetHook(nil)
 			restores++
 			w.wantRestores(1, restores)
@@ -213,7 +213,7 @@ func TestLargeSnapshotNeedsTheBlocksAboveIt(t *testing.T) {
 	})
 }
 
-// The only orderer certifies its own wrong state before it learns that it has diverged.
+// The orderer takes a snapshot of its wrong state before it learns that it has diverged.
 func TestLargeSnapshotRepairsADivergedReplica(t *testing.T) {
 	for name, o := range map[string]stateOptions{"bft": fourByBFT, "solo": {peers: 4, keep: 1}} {
 		t.Run(name, func(t *testing.T) {

@@ -129,21 +129,52 @@ func TestLargeSnapshotIsTakenAgainOnAnIdleChain(t *testing.T) {
 
 func TestLargeSnapshotsLeaveRoomForTheLedger(t *testing.T) {
 	var isFull atomic.Bool
-	node.FillSnapshotDisk(t, isFull.Load)
+	node.FillSnapshotDisk(t, 100, isFull.Load)
 	withSnapshots(t, oneOfThree, func(t *testing.T, w *stateNetwork) {
-		older, _ := w.prunedPeriods()
+		_, newer := w.prunedPeriods()
 		isFull.Store(true)
 		w.nextPeriod()
 		w.awaitSnapshotProblem(0, "the disk is full")
 		w.awaitEqualStates()
-		if w.base(0) != older || len(w.files(0, "*")) != 2 {
-			t.Errorf("the ledger begins at %d, want %d, with two snapshots: %v", w.base(0), older, w.files(0, "*"))
-		}
+		w.awaitOnlySnapshot(0, newer)
 
 		late := w.newcomer(asBefore)
 		w.awaitProblem(late, 2*time.Minute, "the disk is full")
 		isFull.Store(false)
 		w.wantRestores(late, 1)
+	})
+}
+
+func (w *stateNetwork) awaitOnlySnapshot(i int, height uint64) {
+	w.t.Helper()
+	w.waitFor(time.Minute, "the peer has one snapshot, and the blocks from there on", func() bool {
+		return w.base(i) == height && len(w.files(i, "*")) == 1
+	})
+}
+
+func TestLargeTightDiskKeepsOneSnapshotAndPrunes(t *testing.T) {
+	node.FillSnapshotDisk(t, 100<<20, func() bool { return true })
+	withSnapshots(t, oneOfThree, func(_ *testing.T, w *stateNetwork) {
+		for range 3 {
+			w.awaitOnlySnapshot(0, w.certifiedPeriod())
+		}
+		w.reset(0, asBefore)
+		w.wantRestores(0, 1)
+	})
+}
+
+func TestLargeTightDiskKeepsTheOlderSnapshotIfTheNewerIsDamaged(t *testing.T) {
+	var isTight atomic.Bool
+	node.FillSnapshotDisk(t, 100<<20, isTight.Load)
+	withSnapshots(t, stateOptions{peers: 2, keep: 1}, func(_ *testing.T, w *stateNetwork) {
+		_, newer := w.prunedPeriods()
+		w.down(1)
+		w.damage(0, fmt.Sprint(newer, "-*/*.chunk"))
+		isTight.Store(true)
+		time.Sleep(time.Minute)
+
+		w.apps[0].Restart(0)
+		w.wantRestores(0, 1)
 	})
 }
 

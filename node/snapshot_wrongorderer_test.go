@@ -2,25 +2,36 @@ package node_test
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
-	"grapevine/internal/files/homefile"
+	"grapevine/internal/admin/repair"
 	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/node"
 )
 
-// certifyWrongState lets the only orderer execute a block wrongly, and certify two later snapshots. It returns that block's height.
-// The network is open, so no vote stops the orderer.
-func (w *stateNetwork) certifyWrongState() uint64 {
+// certifyWrongState lets the only orderer execute a block wrongly, and certify two later snapshots while the members' applications are
+// down. It returns that block's height. The network is open, so no vote stops the orderer.
+func (w *stateNetwork) certifyWrongState(meanwhile func(faulty uint64)) uint64 {
 	w.certifiedPeriod()
 	w.awaitEqualStates()
-	faulty := w.spoil(0)
+	members := w.apps[1:]
+	for _, a := range members {
+		a.Kill()
+	}
+
+	faulty := w.nodes[0].Tip().Height + 1
+	w.apps[0].Diverge(faulty)
+	w.grow(1)
 	w.awaitCertified(0, w.nextPeriod())
 	w.awaitCertified(0, w.nextPeriod())
+	meanwhile(faulty)
+
+	for _, a := range members {
+		a.Restart(faulty)
+	}
+	w.awaitStateOf(1, 1)
 	return faulty
 }
 
@@ -29,10 +40,9 @@ func TestLargeOnlyOrdererOfAnOpenNetworkIsRepairedByTrust(t *testing.T) {
 	for name, keep := range map[string]uint64{"all blocks": 0, "pruned": 1} {
 		t.Run(name, func(t *testing.T) {
 			withSnapshots(t, stateOptions{peers: 3, keep: keep}, func(_ *testing.T, w *stateNetwork) {
-				faulty := w.certifyWrongState()
-				if keep > 0 {
-					w.waitFor(time.Minute, "the orderer has pruned the block", func() bool { return w.base(0) > faulty })
-				}
+				faulty := w.certifyWrongState(func(faulty uint64) {
+					w.waitFor(time.Minute, "the orderer has pruned the block", func() bool { return keep == 0 || w.base(0) > faulty })
+				})
 
 				w.reset(0, func(c *node.Config) { c.AppTrust = faulty })
 				if keep > 0 {
@@ -51,12 +61,11 @@ func TestLargeOnlyOrdererOfAnOpenNetworkIsRepairedByTrust(t *testing.T) {
 // The wrong snapshots are still on the orderer's disk, and a newcomer offers one.
 func TestLargeSnapshotDoesNotUndoRebuiltResults(t *testing.T) {
 	withSnapshots(t, stateOptions{peers: 3}, func(t *testing.T, w *stateNetwork) {
-		w.certifyWrongState()
-		misled := w.newcomer(asBefore)
-		w.awaitReadyAt(misled)
+		const misled = 3
+		w.certifyWrongState(func(uint64) { w.awaitStateOf(w.newcomer(asBefore), 0) })
 
 		w.down(0)
-		testkit.NoError(t, os.RemoveAll(filepath.Join(w.configs[0].Dir, homefile.Results)))
+		testkit.Must(repair.Reset(w.configs[0].Dir, "results"))
 		w.correct(0)
 		w.up(0, func(c *node.Config) { c.SnapshotInterval = 0 })
 		w.awaitStateOf(0, 1)
@@ -70,14 +79,17 @@ func TestLargeSnapshotDoesNotUndoRebuiltResults(t *testing.T) {
 	})
 }
 
-// The member has no certified snapshot, since its own ones have other bytes than the orderer's.
+// The member has no certified snapshot of its own.
 func TestLargeWrongSnapshotOfTheOnlyOrdererReplacesNoResults(t *testing.T) {
 	withSnapshots(t, stateOptions{peers: 3}, func(_ *testing.T, w *stateNetwork) {
-		w.spoil(0)
-		w.awaitCertified(0, w.nextPeriod())
+		w.certifyWrongState(func(uint64) {})
 		w.awaitStateOf(1, 2)
+		w.down(2) // so that only the member's own results contradict the snapshots
 
-		w.reset(1, asBefore)
+		w.down(1)
+		testkit.Must(repair.Reset(w.configs[1].Dir, "snapshots"))
+		w.apps[1].Restart(0)
+		w.up(1, asBefore)
 		w.awaitStateOf(1, 2)
 	})
 }
@@ -110,5 +122,101 @@ func (w *stateNetwork) awaitStateOf(i, other int) {
 	w.waitFor(3*time.Minute, "the node is ready with the other's state", func() bool {
 		got, want := w.apps[i].State(), w.apps[other].State()
 		return w.nodes[i].Ready() == nil && got.Height == w.nodes[other].Tip().Height && bytes.Equal(got.Hash, want.Hash)
+	})
+}
+
+// The only orderer executes one block wrongly, and its one member does not. A peer with the right program joins. Nothing is pruned.
+func TestLargeNewPeerDoesNotMultiplyTheOnlyOrderersWrongState(t *testing.T) {
+	for name, c := range map[string]struct {
+		isListed bool
+		interval time.Duration // of the new peer
+	}{"open": {false, snapshotPeriod}, "listed": {true, snapshotPeriod}, "listed, by replay": {true, 0}} {
+		t.Run(name, func(t *testing.T) {
+			withSnapshots(t, stateOptions{peers: 2}, func(t *testing.T, w *stateNetwork) {
+				const orderer, right = 0, 1
+				if c.isListed {
+					w.listMembers()
+				}
+				w.certifiedPeriod()
+				w.awaitEqualStates()
+				w.apps[orderer].Diverge(w.nodes[orderer].Tip().Height + 1)
+				w.nextPeriod()
+
+				late := w.newcomer(func(cfg *node.Config) { cfg.SnapshotInterval = c.interval })
+				time.Sleep(20 * time.Second)
+				w.grow(2)
+				time.Sleep(20 * time.Second)
+				if w.nodes[late].Ready() == nil && !bytes.Equal(w.apps[late].State().Hash, w.apps[right].State().Hash) {
+					t.Error("the new peer is ready with the wrong state")
+				}
+				if err := w.nodes[right].Ready(); err != nil {
+					t.Errorf("the right replica is told: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// The same in a pruned network with two right members.
+func TestLargeRightStateSurvivesTheOnlyOrderersWrongSnapshots(t *testing.T) {
+	withSnapshots(t, oneOfThree, func(t *testing.T, w *stateNetwork) {
+		w.prunedPeriods()
+		w.awaitEqualStates()
+		faulty := w.nodes[0].Tip().Height + 1
+		w.apps[0].Diverge(faulty)
+		w.nextPeriod()
+		w.nextPeriod()
+		w.awaitSnapshotProblem(0, "has computed another state than the only orderer")
+		w.newcomer(asBefore)
+		w.newcomer(asBefore)
+		w.nextPeriod()
+		time.Sleep(30 * time.Second)
+
+		for i := 1; i < len(w.nodes); i++ {
+			w.awaitStateOf(i, 1)
+		}
+		for i := range w.nodes {
+			if base := w.base(i); base > faulty {
+				t.Errorf("peer %d has pruned the disputed block %d, and begins at %d", i, faulty, base)
+			}
+		}
+
+		w.reset(0, func(c *node.Config) { c.AppTrust = faulty })
+		w.awaitEqualStates()
+		w.prunedPeriods()
+	})
+}
+
+func TestLargeOnlyOrdererKeepsADisputedBlockWhileTheOtherReplicaIsDown(t *testing.T) {
+	withSnapshots(t, stateOptions{peers: 2, keep: 1}, func(t *testing.T, w *stateNetwork) {
+		w.prunedPeriods()
+		faulty := w.spoil(0)
+		time.Sleep(10 * time.Second)
+
+		w.down(1)
+		for range 4 {
+			w.nextPeriod()
+		}
+		if base := w.base(0); base > faulty {
+			t.Errorf("the orderer has pruned block %d, and begins at %d", faulty, base)
+		}
+	})
+}
+
+// Nobody has objected when the snapshots were certified, or when the first two newcomers restored them.
+func TestLargeCopiesOfAWrongStateDoNotOutvoteTheRightReplica(t *testing.T) {
+	withSnapshots(t, stateOptions{peers: 2}, func(t *testing.T, w *stateNetwork) {
+		const orderer, right = 0, 1
+		w.certifyWrongState(func(uint64) {
+			w.awaitStateOf(w.newcomer(asBefore), orderer)
+			w.awaitStateOf(w.newcomer(asBefore), orderer)
+		})
+		w.grow(2)
+		time.Sleep(time.Minute)
+		if err := w.nodes[right].Ready(); err != nil {
+			t.Fatalf("the right replica is told: %v", err)
+		}
+
+		w.awaitStateOf(w.newcomer(asBefore), right)
 	})
 }

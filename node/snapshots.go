@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"grapevine/block"
@@ -11,7 +12,6 @@ import (
 	"grapevine/internal/app/snapshots"
 	"grapevine/internal/app/statesync"
 	"grapevine/internal/files/homefile"
-	"grapevine/ledger"
 )
 
 // minSnapshotInterval is the least Config.SnapshotInterval.
@@ -42,18 +42,23 @@ func openSnapshots(n *Node) error {
 	}
 
 	n.snapshots = statesync.New(statesync.Config{
-		Key:        n.cfg.Key,
-		App:        n.cfg.App,
-		Runner:     n.app,
-		Ledger:     n.ledger,
-		Store:      store,
-		Peers:      n.exchange,
-		Interval:   n.cfg.SnapshotInterval,
-		Vouched:    n.cfg.AppSnapshot,
-		IsCaughtUp: n.catchup.isAtNetworkHeight,
-		Backfilled: func() uint64 { return n.driver.Backfill().Height },
-		Logger:     n.log,
+		Key:           n.cfg.Key,
+		App:           n.cfg.App,
+		Runner:        n.app,
+		Ledger:        n.ledger,
+		Store:         store,
+		Peers:         n.exchange,
+		Interval:      n.cfg.SnapshotInterval,
+		Vouched:       n.cfg.AppSnapshot,
+		IsCaughtUp:    n.catchup.isAtNetworkHeight,
+		IsStranded:    n.catchup.isStranded,
+		LaterState:    n.driver.LaterState,
+		IsShortOfRoom: func() bool { return n.checkSnapshotSpace(dir, math.MaxInt64) != nil },
+		Differing:     n.comparison.differing,
+		Backfilled:    func() uint64 { return n.driver.Backfill().Height },
+		Logger:        n.log,
 	})
+	n.catchup.whyStranded = n.snapshots.Stranded
 	n.exchange.Holder = n.snapshots.Holder()
 	n.app.UseSnapshots(execution.SnapshotConfig{
 		Keeper:        n.snapshots,
@@ -64,23 +69,10 @@ func openSnapshots(n *Node) error {
 	return nil
 }
 
-// snapshotMargin is the disk space that snapshots leave free besides the ledger's minimum, below which the node would end.
-const snapshotMargin = 256 << 20
-
-// diskSpace is ledger.DiskSpace, except in tests.
-var diskSpace = ledger.DiskSpace
-
-// checkSnapshotSpace returns an error unless a directory has room for another chunk.
-func (v *view) checkSnapshotSpace(dir string, bytes int64) error {
-	free, forLedger, err := diskSpace(dir, v.rules().Limits)
-	if err != nil {
-		return fmt.Errorf("reading the free disk space of %s: %w", dir, err)
-	}
-	if reserved := forLedger + snapshotMargin; free < reserved+uint64(bytes) {
-		return fmt.Errorf("the disk is full: %d MiB are free below %s, and snapshots leave %d for the ledger: make room",
-			free>>20, dir, reserved>>20)
-	}
-	return nil
+// isStranded reports whether the neighbours seem to have pruned the ledger's next block.
+func (w *catchupWatch) isStranded() bool {
+	p := w.driver.Progress()
+	return p.NextBlockLost || p.Uncorroborated || w.driver.CatchupError() != nil
 }
 
 // isAtNetworkHeight is stricter than notCaughtUp: it tolerates no gap on an idle or short chain, and it becomes false again.

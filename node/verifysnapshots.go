@@ -15,7 +15,7 @@ import (
 // addSnapshots appends a part for each snapshot of the application. Without a valid ledger it checks only their chunks.
 func (v *Verified) addSnapshots(cfg Config, isLedgerValid bool) {
 	const name = "snapshot"
-	const remedy = "delete the snapshot's directory"
+	const remedy = "set it aside with peer reset snapshots/NAME"
 	dir := filepath.Join(cfg.Dir, homefile.Snapshots)
 	store, err := snapshots.Open(dir, nil)
 	if err != nil {

@@ -66,6 +66,7 @@ func commands() []*cobra.Command {
 		cli.Section("Keep the data",
 			backupCommand(),
 			restoreCommand(),
+			resetCommand(),
 			ledgerCommand(),
 		),
 		[]*cobra.Command{

@@ -13,5 +13,9 @@
 //   - statesync: takes snapshots, has them certified, and finds one to restore
 //   - transfer: how chunks pass between a node and its application
 //
+// A snapshot takes this path. Execution captures the state, transfer cuts it into chunks, and snapshots stores them. Statesync
+// collects the orderers' signatures through exchange. At another peer statesync chooses it, exchange fetches the chunks from the
+// sources that download selects, and execution restores it.
+//
 // This package is for contributors, and has no code of its own.
 package app

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/app/transfer"
 	"grapevine/internal/files/dirglob"
@@ -35,9 +36,11 @@ func TestLargeLostApplicationIsRestored(t *testing.T) {
 	p.resetApp()
 	p.wantWorking()
 
+	p.run("reset", "snapshots", "--home", p.home).Want(t, cli.ExitRefused)
 	p.stop()
+	p.run("reset", "snapshots/../ledger", "--home", p.home).Want(t, cli.ExitUsage)
 	p.do("ledger", "reset", "--home", p.home)
-	must(t, os.RemoveAll(filepath.Join(p.home, homefile.Snapshots)))
+	p.wantText(p.do("reset", "snapshots", "--home", p.home), "snapshots.old-1")
 	p.resetApp()
 	p.start()
 	p.wantWorking()

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"grapevine/internal/app/snapshots"
 	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
 )
@@ -46,7 +47,23 @@ func checkDisk(p Peer, s state) (lines Lines) {
 		took, err := measureSync(dir)
 		lines.addSync(dir, took, err)
 	}
+
+	dir := filepath.Join(p.Dir, homefile.Snapshots)
+	store, _ := snapshots.Open(dir, nil) // peer ledger verify reports damage
+	free, needed, err := ledger.DiskSpace(dir, s.rules.Limits)
+	if stored := store.All(); err == nil && len(stored) > 0 {
+		lines.addSnapshotSpace(dir, free-min(free, needed), stored[0].Manifest.Size())
+	}
 	return lines
+}
+
+// addSnapshotSpace warns if the room above the ledger's minimum is too small for another snapshot of the last one's size.
+func (all *Lines) addSnapshotSpace(dir string, room uint64, size int64) {
+	needed := uint64(size + snapshots.Margin(size))
+	if room < needed {
+		result := fmt.Sprintf("the next snapshot needs about %d MiB, and %d are free for it", (needed+1<<20-1)>>20, room>>20)
+		all.add(Warn, "disk", "space in "+dir, result, "make room on the volume: without new snapshots, the peer prunes nothing")
+	}
 }
 
 func (all *Lines) addSpace(dir string, free, needed uint64) {

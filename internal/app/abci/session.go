@@ -25,6 +25,8 @@ const (
 // session is the connections to one process of an application. It ends with its sentinel, or when the application's machine is silent.
 // The other connections end separately, as when a request panics, and connect replaces them.
 type session struct {
+	refusals refusals
+
 	consensus, mempool, query *connection
 	// sentinel carries only Flush, so the application has no reason to close it before its process ends.
 	sentinel *connection

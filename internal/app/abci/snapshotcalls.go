@@ -28,17 +28,18 @@ func (c *connection) load(ctx context.Context, request *abcipb.LoadSnapshotChunk
 }
 
 // offer calls OfferSnapshot, and returns an error unless the application accepts.
-func (c *connection) offer(ctx context.Context, request *abcipb.OfferSnapshotRequest) error {
+func (c *connection) offer(ctx context.Context, request *abcipb.OfferSnapshotRequest) (abcipb.OfferSnapshotResponse_Result, error) {
 	var response abcipb.OfferSnapshotResponse
 	receive := func(_ int, m message) error { return decode(m, &response) }
 	if err := c.call(ctx, offerSnapshot, receive, encode(request)); err != nil {
-		return err
+		return abcipb.OfferSnapshotResponse_UNKNOWN, err
 	}
 
-	if response.Result != abcipb.OfferSnapshotResponse_ACCEPT {
-		return fmt.Errorf("%w: it answers OfferSnapshot with %v; its own log may have the reason", transfer.ErrRejected, response.Result)
+	result := response.Result
+	if result != abcipb.OfferSnapshotResponse_ACCEPT {
+		return result, fmt.Errorf("%w: it answers OfferSnapshot with %v; its own log may have the reason", transfer.ErrRejected, result)
 	}
-	return nil
+	return result, nil
 }
 
 // apply calls ApplySnapshotChunk.
@@ -62,6 +63,12 @@ func (c *connection) apply(ctx context.Context, request *abcipb.ApplySnapshotChu
 	}
 }
 
-func errChunkRefused(index int, result abcipb.ApplySnapshotChunkResponse_Result) error {
-	return fmt.Errorf("it answers ApplySnapshotChunk with %v for chunk %d; its own log may have the reason", result, index)
+// chunkRefusal is an answer to ApplySnapshotChunk that ends the attempt.
+type chunkRefusal struct {
+	index  int
+	result abcipb.ApplySnapshotChunkResponse_Result
+}
+
+func (r chunkRefusal) Error() string {
+	return fmt.Sprintf("it answers ApplySnapshotChunk with %v for chunk %d; its own log may have the reason", r.result, r.index)
 }

@@ -14,8 +14,10 @@ import (
 
 // This file has the snapshots of an application without the extension, which chooses their heights and cuts their chunks.
 
-// maxAttempts is how often an application gets one chunk. The bytes are verified, and the same each time.
+// maxAttempts is how often an application gets one chunk, or begins one snapshot. The bytes are verified, and the same each time.
 const maxAttempts = 3
+
+var errRepeatedChunk = fmt.Errorf("again after %d attempts", maxAttempts)
 
 var listedField = fieldNumber(&abcipb.ListSnapshotsResponse{}, "snapshots")
 
@@ -116,7 +118,8 @@ func (c *Client) LoadChunk(ctx context.Context, listed transfer.Listed, index in
 func (c *Client) Apply(ctx context.Context, listed transfer.Listed, hash []byte, chunks transfer.Chunks) (err error) {
 	defer c.annotate(&err)
 	if c.memo.HasGenesis { // the Cosmos SDK would write the genesis over the restored state with the next block
-		return fmt.Errorf("%w: its process has already got InitChain: "+remedy, transfer.ErrRejected)
+		refusal := fmt.Errorf("%w: its process has already got InitChain: "+remedy, transfer.ErrRejected)
+		return c.session.Load().refusals.add(scope{}, refusal)
 	}
 	snapshot, err := snapshotOf(listed)
 	if err != nil {
@@ -127,18 +130,58 @@ func (c *Client) Apply(ctx context.Context, listed transfer.Listed, hash []byte,
 		return err
 	}
 
-	err = conn.offer(ctx, &abcipb.OfferSnapshotRequest{Snapshot: snapshot, AppHash: hash})
-	if errors.Is(err, errException) { // as from an application that lacks the method
-		return fmt.Errorf("%w: %w", transfer.ErrRejected, err)
-	}
-	if err != nil {
+	request := &abcipb.OfferSnapshotRequest{Snapshot: snapshot, AppHash: hash}
+	if err := c.offer(ctx, conn, request); err != nil {
 		return err
 	}
-
 	if err := c.forgetState(); err != nil {
 		return err
 	}
-	return applyAll(ctx, conn, listed.Chunks, chunks)
+
+	for attempt := 1; ; attempt++ {
+		hasAccepted, err := applyAll(ctx, conn, listed.Chunks, chunks)
+		refusal, _ := errors.AsType[chunkRefusal](err)
+		if refusal.result != abcipb.ApplySnapshotChunkResponse_RETRY_SNAPSHOT || attempt == maxAttempts {
+			return c.noteChunkError(snapshot, err, hasAccepted || attempt > 1)
+		}
+		if err := c.offer(ctx, conn, request); err != nil {
+			return fmt.Errorf("after RETRY_SNAPSHOT: %v", err) // not ErrRejected, since it has got chunks
+		}
+	}
+}
+
+// offer offers a snapshot, and remembers a refusal.
+func (c *Client) offer(ctx context.Context, conn *connection, request *abcipb.OfferSnapshotRequest) error {
+	refusals := &c.session.Load().refusals
+	result, err := conn.offer(ctx, request)
+	switch {
+	case errors.Is(err, errException): // as from an application that lacks the method
+		return refusals.add(only(request.Snapshot), fmt.Errorf("%w: %w", transfer.ErrRejected, err))
+	case !errors.Is(err, transfer.ErrRejected):
+		return err
+	case result == abcipb.OfferSnapshotResponse_REJECT, result == abcipb.OfferSnapshotResponse_REJECT_SENDER:
+		return refusals.add(only(request.Snapshot), err)
+	case result == abcipb.OfferSnapshotResponse_REJECT_FORMAT:
+		return refusals.add(formatOf(request.Snapshot), err)
+	}
+	return refusals.add(scope{}, err) // ABORT, or an unknown result
+}
+
+// noteChunkError remembers an error of applyAll if it is the application's answer, and returns it.
+func (c *Client) noteChunkError(snapshot *abcipb.Snapshot, err error, mayHoldChunks bool) error {
+	refusals := &c.session.Load().refusals
+	refusal, isRefusal := errors.AsType[chunkRefusal](err)
+	isRejected := refusal.result == abcipb.ApplySnapshotChunkResponse_REJECT_SNAPSHOT
+	isRetriedInVain := refusal.result == abcipb.ApplySnapshotChunkResponse_RETRY_SNAPSHOT || errors.Is(err, errRepeatedChunk)
+	switch {
+	case isRejected && !mayHoldChunks:
+		return refusals.add(only(snapshot), fmt.Errorf("%w: %w", transfer.ErrRejected, err))
+	case isRejected, isRetriedInVain, errors.Is(err, errException):
+		return refusals.add(only(snapshot), err)
+	case isRefusal: // ABORT, or an unknown result
+		return refusals.add(scope{}, err)
+	}
+	return err
 }
 
 // forgetState drops what the client knows of a state that a snapshot replaces.
@@ -149,33 +192,34 @@ func (c *Client) forgetState() error {
 	return c.remember(memo{})
 }
 
-// applyAll sends the first chunk that the application lacks, until it has accepted all.
-func applyAll(ctx context.Context, conn *connection, count int, chunks transfer.Chunks) error {
+// applyAll sends the first chunk that the application lacks, until it has accepted all. It also reports whether it has accepted any.
+func applyAll(ctx context.Context, conn *connection, count int, chunks transfer.Chunks) (hasAccepted bool, _ error) {
 	accepted, attempts := make([]bool, count), make([]int, count)
 	var buffer []byte
 	for {
 		index := slices.Index(accepted, false)
 		if index < 0 {
-			return nil
+			return hasAccepted, nil
 		}
 		if attempts[index] == maxAttempts {
-			return fmt.Errorf("it asks for chunk %d again after %d attempts; its own log may have the reason", index, maxAttempts)
+			return hasAccepted, fmt.Errorf("it asks for chunk %d %w; its own log may have the reason", index, errRepeatedChunk)
 		}
 		attempts[index]++
 
 		chunk, err := chunks(index)
 		if err != nil {
-			return err
+			return hasAccepted, err
 		}
 		buffer = slices.Grow(buffer, len(chunk)+chunkOverhead)
 		response, err := conn.apply(ctx, &abcipb.ApplySnapshotChunkRequest{Index: uint32(index)}, chunk, buffer)
 		if err != nil {
-			return err
+			return hasAccepted, err
 		}
 
 		accepted[index] = response.Result == abcipb.ApplySnapshotChunkResponse_ACCEPT
+		hasAccepted = hasAccepted || accepted[index]
 		if !accepted[index] && response.Result != abcipb.ApplySnapshotChunkResponse_RETRY {
-			return errChunkRefused(index, response.Result)
+			return hasAccepted, chunkRefusal{index, response.Result}
 		}
 		for _, again := range response.RefetchChunks {
 			if again < uint32(count) {

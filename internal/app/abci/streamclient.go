@@ -68,7 +68,7 @@ func (c *Client) Restore(ctx context.Context, r io.Reader) (err error) {
 	}
 	conn := c.session.Load().consensus
 	defer conn.end(net.ErrClosed)
-	if err := conn.offer(ctx, &abcipb.OfferSnapshotRequest{}); err != nil {
+	if _, err := conn.offer(ctx, &abcipb.OfferSnapshotRequest{}); err != nil {
 		return err
 	}
 
@@ -87,7 +87,7 @@ func (c *Client) Restore(ctx context.Context, r io.Reader) (err error) {
 		case err != nil:
 			return err
 		case response.Result != abcipb.ApplySnapshotChunkResponse_ACCEPT:
-			return errChunkRefused(index, response.Result)
+			return chunkRefusal{index, response.Result}
 		case request.Last:
 			return nil
 		}

@@ -18,6 +18,8 @@
 // Members that differ only in their results count only if a majority agrees among itself: see majority.go. Otherwise one
 // timestamp in a result would stop every replica, although all have the same state.
 //
+// A member that has only copied the differing state counts like a silent one: see markCopies.
+//
 // A quorum of the orderers outranks this vote: see orderers.go and inquiry.go.
 package divergence
 
@@ -58,6 +60,8 @@ type Member struct {
 	Orderer bool
 	// Confirmation is what it has published of its own Verdict.
 	Confirmation string
+	// Origin is its Claim of the last state that it has restored or copied, and not computed; "": there is none.
+	Origin string
 }
 
 // Network is all members but this one.
@@ -122,6 +126,7 @@ type comparison struct {
 	differsFrom uint64
 	variant     variant
 	agreedAt    uint64 // the height of its last claim that agreed; 0: none
+	isCopy      bool   // see markCopies
 }
 
 // variant says how a claim differs from this replica. It has at most one field set. Members with equal variants agree.
@@ -236,6 +241,7 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 	}
 
 	v.Confirmation = c.confirmation(n)
+	c.markCopies(n, own)
 	v.Outvoted = c.isOutvoted(n)
 	v.Diverged = v.Outvoted || c.hasOtherHashes(n)
 

@@ -23,11 +23,29 @@ func countOrderers(members []Member) (count int) {
 	return count
 }
 
+// markCopies finds the differing members whose origin differs from this replica already. They have not executed the block at which
+// the difference began, so they only repeat the opinion of their source. With several orderers that source is a quorum, and they count.
+func (c *Core) markCopies(n Network, own func(height uint64) State) {
+	for _, m := range n.Members {
+		last := c.compared[m.Peer]
+		if last.differsFrom == 0 {
+			continue
+		}
+
+		last.isCopy = false
+		if height, hasOrigin := heightOf(m.Origin); hasOrigin && !CanConvict(n.Quorum) {
+			wanted := Claim(height, own(height))
+			last.isCopy = wanted != "" && wanted != m.Origin
+		}
+		c.compared[m.Peer] = last
+	}
+}
+
 // hasOtherHashes reports whether a majority contradicts this replica's hash, and not only its results.
 func (c *Core) hasOtherHashes(n Network) bool {
 	var others []Member
 	for _, m := range n.Members {
-		if c.compared[m.Peer].variant.state != "" {
+		if last := c.compared[m.Peer]; last.variant.state != "" && !last.isCopy {
 			others = append(others, m)
 		}
 	}
@@ -41,7 +59,7 @@ func (c *Core) isOutvoted(n Network) bool {
 	byVariant := map[variant][]Member{}
 	for _, m := range n.Members {
 		last := c.compared[m.Peer]
-		if last.differsFrom == 0 {
+		if last.differsFrom == 0 || last.isCopy {
 			continue
 		}
 

@@ -134,6 +134,9 @@ func roundTrip(stream request.Stream, r Request) (Answer, error) {
 	}
 
 	answer, err := ReadAnswer(stream)
+	if answer.Refusal == NotOrderer && answer.Outcome != nil {
+		return Answer{}, &Unsigned{*answer.Outcome}
+	}
 	if answer.Refusal != 0 {
 		return Answer{}, answer.Refusal
 	}

@@ -32,7 +32,8 @@ func New(network request.Network, networkID block.ID, log *slog.Logger) *Exchang
 type Peers interface {
 	// Neighbours returns the members that can be asked without a new connection.
 	Neighbours() []block.PublicKey
-	// Outcome returns an orderer's outcome at a height, with its verified signature.
+	// Outcome returns an orderer's outcome at a height, with its verified signature. A plain member's is in an error of
+	// the type *Unsigned.
 	Outcome(ctx context.Context, orderer block.PublicKey, height uint64) (certificate.Outcome, block.Signature, error)
 	// Offers returns the snapshots that a member holds, at most MaxOffers.
 	Offers(ctx context.Context, member block.PublicKey) ([]Offer, error)
@@ -83,6 +84,14 @@ func (r Refusal) Error() string {
 	}
 	return "it refuses"
 }
+
+// Unsigned is the refusal NotOrderer of a member that has executed the block. The outcome is its claim. It has no signature, since that
+// would count if the member became an orderer.
+type Unsigned struct{ Outcome certificate.Outcome }
+
+func (u *Unsigned) Error() string { return NotOrderer.Error() }
+
+func (u *Unsigned) Unwrap() error { return NotOrderer }
 
 // Signer answers requests for outcomes.
 type Signer interface {

@@ -153,6 +153,9 @@ func (s *server) listOffers() Answer {
 }
 
 func refusalFor(err error) Answer {
+	if unsigned, ok := errors.AsType[*Unsigned](err); ok {
+		return Answer{Refusal: NotOrderer, Outcome: &unsigned.Outcome}
+	}
 	if refusal, ok := errors.AsType[Refusal](err); ok {
 		return Answer{Refusal: refusal}
 	}

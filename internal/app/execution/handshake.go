@@ -17,7 +17,7 @@ import (
 // synchronize asks the application for its state, and accepts it if it belongs to this chain.
 func (r *Runner) synchronize(ctx context.Context) error {
 	state, err := r.info(ctx)
-	if err != nil && r.hasMarker() { // the Cosmos SDK, for example, does not start with some of its stores restored
+	if err != nil && r.readMarker() != nil { // the Cosmos SDK, for example, does not start with some of its stores restored
 		return fmt.Errorf("%w; its restore from a snapshot is incomplete, so if it cannot start, reset the application by moving its state aside", err)
 	}
 	if err != nil {
@@ -32,7 +32,7 @@ func (r *Runner) synchronize(ctx context.Context) error {
 	if err := r.initChain(ctx, state); err != nil { // an empty application may have restarted
 		return err
 	}
-	r.retainFor(state)
+	r.retain(r.firstNeeded(state))
 	if s.doubted {
 		r.health.dispel()
 	}
@@ -82,19 +82,20 @@ func (r *Runner) connect(ctx context.Context, state app.State) error {
 		switch isAhead := state.Height > r.cfg.Ledger.Tip().Height; {
 		case isAhead && state.Height == r.cfg.Trust: // a copy, for which the ledger may skip blocks that no neighbour has any more
 			r.retain(state.Height + 1)
-		case isAhead && r.hasSnapshots():
-			r.cfg.Ledger.Retain(0) // as in retainFor
 		case isLack, isAhead && state.Block != block.ID{}:
 			r.retain(r.firstNeeded(state))
 		}
 		return err
 	}
 
-	r.retainFor(state)
+	if err := r.removeMarker(); err != nil {
+		return err
+	}
+	r.retain(r.firstNeeded(state))
 	if err := r.initChain(ctx, state); err != nil {
 		return err
 	}
-	r.lastRestore = restoreAttempt{}
+	r.rounds = restoreRounds{}
 	r.health.connected(state.Height, state.Hash, r.cfg.Ledger.Tip().Height)
 
 	// A crash may have interrupted this state's snapshot, and an idle chain brings no other.
@@ -123,7 +124,7 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 		return err
 	}
 	if err := r.refused.load(); err != nil {
-		return fmt.Errorf("%w: %s, and delete that file", err, r.RebuildAdvice())
+		return fmt.Errorf("%w: %s, stop the peer, and run peer reset verdict", err, r.RebuildAdvice())
 	}
 	if r.refused.height > 0 && state.Height >= r.refused.height {
 		return r.verifyAfterRefusal(ctx, state, id)
@@ -247,11 +248,11 @@ type lackError struct{ error }
 func (r *Runner) lacksBlocks(height uint64) error {
 	remedy := "no neighbour is sending older blocks: put the application's state back, or give it a copy of another peer's state; " +
 		"or import an archive (peer ledger import), or connect a peer that keeps the blocks (bootstrap); " +
-		"if this peer has deleted them (keep) and another still has them, stop this one and move its ledger away"
+		"if this peer has deleted them (keep) and another still has them, stop this one and move its ledger away (peer ledger reset)"
 	if progress := r.cfg.Backfill(); progress != "" {
 		remedy = progress
 	}
-	if err := r.lastRestore.err; err != nil {
+	if err := r.rounds.err; err != nil {
 		remedy = err.Error() + "; " + remedy
 	} else if r.restoresAfterReset() {
 		remedy = r.RebuildAdvice() + "; or else: " + remedy

@@ -2,61 +2,74 @@ package execution
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"time"
 
 	"grapevine/app"
 	"grapevine/block"
-	"grapevine/durable"
 	"grapevine/internal/app/certificate"
 	"grapevine/internal/app/results"
 	"grapevine/internal/app/snapshots"
 	"grapevine/internal/app/transfer"
-	"grapevine/internal/files/diskwatch"
 )
 
-// restorePause is the time between two attempts to restore. Each asks other peers, and may read a whole snapshot.
+// restorePause is the time between two rounds of attempts to restore. Each asks other peers, and may read whole snapshots.
 const restorePause = 3 * time.Second
 
-// restoreAttempt is the last attempt to restore, if that has failed and no state has been accepted since.
-type restoreAttempt struct {
-	err   error
+// restoreRounds has the failed attempts since a state was last accepted. A round tries each snapshot, the best first.
+type restoreRounds struct {
+	failed      []block.ID // the snapshots that this round has given up
+	failure     error      // of the first of them
+	interrupted block.ID   // the last snapshot during which the application has ended
+
+	err   error // why the last round has failed
 	ended time.Time
 }
 
 // restoreIfNeeded replaces the state that Info has reported by a snapshot, if it needs one. It returns the state to continue with.
-// Without a snapshot that is the same state, which a replay may advance.
+// Without a snapshot that is a whole state, which a replay may advance.
 func (r *Runner) restoreIfNeeded(ctx context.Context, state app.State) (app.State, error) {
-	isInterrupted := r.hasMarker()
+	m := r.readMarker()
 	isTrusted := state.Height > 0 && state.Height == r.cfg.Trust
-	isReplaceable := r.support() == transfer.OnRequest || r.support() == transfer.OwnHeights && state.Height == 0
-	switch {
-	case isInterrupted && isTrusted:
-		return state, r.removeMarker()
-	case isInterrupted && !isReplaceable:
-		return state, r.errInterrupted(fmt.Errorf("it reports height %d, and cannot take a snapshot", state.Height))
-	case !isInterrupted && (!isReplaceable || !r.needsSnapshot(state)):
+	mayBePartial := m.covers(state.Height) && !isTrusted
+
+	switch takes := r.takesSnapshot(state); {
+	case takes && r.needsSnapshot(state):
+	case !mayBePartial:
 		return state, nil
-	}
-
-	if time.Since(r.lastRestore.ended) >= restorePause {
-		restored, err := r.restoreBest(ctx, state)
-		if _, isTooEarly := errors.AsType[Progress](err); err == nil || isTooEarly || ctx.Err() != nil {
-			return restored, err
+	case !takes && state.Height == 0:
+		return state, errIncomplete(errors.New("it cannot take a snapshot"))
+	case !takes:
+		return state, errMayBePartial(state.Height)
+	case state.Height > 0:
+		if err := r.checkOverwritable(ctx, m, state); err != nil {
+			return state, err
 		}
-		r.lastRestore = restoreAttempt{err, time.Now()}
 	}
 
-	if r.hasMarker() {
-		return state, r.errInterrupted(r.lastRestore.err)
+	if time.Since(r.rounds.ended) >= restorePause {
+		var err error
+		if state, err = r.continueRound(ctx, state, mayBePartial); err != nil {
+			return state, err
+		}
+	}
+
+	if r.readMarker().covers(state.Height) {
+		return state, errIncomplete(r.rounds.err)
 	}
 	return state, nil
+}
+
+// takesSnapshot reports whether the application can restore a snapshot in a state.
+func (r *Runner) takesSnapshot(state app.State) bool {
+	if r.support() == transfer.OwnHeights {
+		return state.Height == 0
+	}
+	return r.support() == transfer.OnRequest
 }
 
 // needsSnapshot reports whether a state is to be replaced. Only an empty one is, or one that this peer has computed and cannot advance.
@@ -80,66 +93,114 @@ func isState(reported app.State, want certificate.State) bool {
 	return reported.Height == want.Height && bytes.Equal(reported.Hash, want.Hash) && hasBlock
 }
 
-// restoreBest restores the best snapshot that the application accepts, and returns the new state.
-func (r *Runner) restoreBest(ctx context.Context, old app.State) (app.State, error) {
-	r.neededFrom.Store(0)
+// continueRound tries snapshots until one is restored or none is left, and returns the application's state afterwards. After an
+// error, the next call continues the round.
+func (r *Runner) continueRound(ctx context.Context, state app.State, mayBePartial bool) (app.State, error) {
+	r.retainAll()
 	r.health.suspend(Progress("the peer looks for a snapshot"))
-	need := Need{Above: old.Height, Support: r.support(), IsRepeated: r.hasMarker(), Report: r.reportProgress}
-	if need.IsRepeated {
+	need := r.needOf(state, mayBePartial)
+
+	for {
+		need.Rejected = r.rounds.failed
+		snapshot, err := r.snapshots.Keeper.Find(ctx, need)
+		if _, isTooEarly := errors.AsType[Progress](err); isTooEarly || ctx.Err() != nil {
+			return state, cmp.Or(err, ctx.Err())
+		}
+
+		// A search takes long, and the operator may have put a state back meanwhile.
+		current, infoErr := r.info(ctx)
+		if infoErr != nil || current.Height != state.Height || !bytes.Equal(current.Hash, state.Hash) {
+			return state, errRestarted
+		}
+		if err != nil {
+			r.rounds.end(err)
+			return state, r.removeMarkerIfEmpty(ctx, state)
+		}
+
+		restored, err := r.restore(ctx, state, snapshot)
+		if err == nil || ctx.Err() != nil {
+			return restored, err
+		}
+		if state, err = r.afterFailure(ctx, snapshot, err); err != nil {
+			return state, err
+		}
+	}
+}
+
+const errRestarted = Progress("the application has restarted")
+
+// needOf describes the snapshot that can replace a state.
+func (r *Runner) needOf(state app.State, mayBePartial bool) Need {
+	need := Need{Above: state.Height, Support: r.support(), IsRepeated: mayBePartial, Report: r.reportProgress}
+	if mayBePartial {
 		need.Above = 0
 	}
 	if r.cfg.Trust > need.Above { // a corrected program has to execute that block, and later snapshots have the fault
 		need.Below = r.cfg.Trust
 	}
+	return need
+}
 
-	var rejection error
-	for {
-		snapshot, err := r.snapshots.Keeper.Find(ctx, need)
-		if err != nil && rejection != nil {
-			return old, fmt.Errorf("%w; besides, %w", rejection, err)
-		}
-		if err != nil {
-			return old, err
-		}
+// afterFailure records a failed attempt. It returns the state that the attempt has left, if another snapshot may replace that.
+func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot, failure error) (app.State, error) {
+	state, err := r.info(ctx)
 
-		// A download takes long, and the operator may have put a state back meanwhile.
-		current, err := r.info(ctx)
-		if err != nil || current.Height != old.Height || !bytes.Equal(current.Hash, old.Hash) {
-			return old, Progress("the application has restarted")
-		}
-
-		state, err := r.restore(ctx, snapshot)
-		if !errors.Is(err, transfer.ErrRejected) {
-			return state, err
-		}
-		rejection = err
-		need.Rejected = append(need.Rejected, snapshot.Hash)
+	// If the application has ended, somebody may have killed it. Only a repetition points to the snapshot.
+	if err != nil && r.rounds.interrupted != snapshot.Hash {
+		r.rounds.interrupted = snapshot.Hash
+		return state, failure
 	}
+
+	r.rounds.failed = append(r.rounds.failed, snapshot.Hash)
+	r.rounds.failure = cmp.Or(r.rounds.failure, failure)
+	if _, isKnown := r.unreadable.Swap(snapshot.Hash, true); !isKnown {
+		r.cfg.Logger.Warn("the application cannot restore a snapshot", "err", failure)
+	}
+
+	// A program that cannot read a snapshot may also write other bytes for that state.
+	if err := r.markUndecidable(ctx, snapshot.Height()); err != nil {
+		return state, err
+	}
+
+	isLeftByAttempt := state.Height == 0 || r.readMarker().covers(state.Height)
+	if err != nil || !isLeftByAttempt || !r.takesSnapshot(state) {
+		return state, failure
+	}
+	return state, nil
+}
+
+// end ends a round, given why it has found no further snapshot.
+func (rounds *restoreRounds) end(notFound error) {
+	*rounds = restoreRounds{err: cmp.Or(rounds.failure, notFound), ended: time.Now()}
+}
+
+// CannotRestore reports whether the application's last attempt with a snapshot has failed. Such a snapshot replaces no blocks.
+func (r *Runner) CannotRestore(manifest block.ID) bool {
+	_, hasFailed := r.unreadable.Load(manifest)
+	return hasFailed
 }
 
 // reportProgress shows how far a restore is. A repeated attempt must not hide the remedy for the last one.
 func (r *Runner) reportProgress(p Progress) {
-	last := r.lastRestore.err
+	last := cmp.Or(r.rounds.failure, r.rounds.err)
 	if last != nil {
 		p += Progress("; the last attempt: " + last.Error())
 	}
 	r.health.progress(p)
 }
 
-// restore passes a snapshot to the application, and checks and records the result.
-func (r *Runner) restore(ctx context.Context, snapshot *snapshots.Snapshot) (app.State, error) {
+// restore replaces a state by a snapshot, and checks and records the result.
+func (r *Runner) restore(ctx context.Context, old app.State, snapshot *snapshots.Snapshot) (app.State, error) {
 	r.reportProgress("it waits for the Write of an earlier snapshot: restart the application unless that returns")
 	r.captures.end()
 
-	wasInterrupted, begun := r.hasMarker(), time.Now()
-	if err := ctx.Err(); err != nil { // another node may own the directory by now
-		return app.State{}, err
-	}
-	if err := durable.Replace(r.snapshots.MarkerFile, nil, 0o644); err != nil {
+	wasWhole := r.readMarker() == nil
+	begun := time.Now()
+	if err := r.markAttempt(ctx, old, snapshot.Manifest); err != nil {
 		return app.State{}, err
 	}
 	if err := r.apply(ctx, snapshot); err != nil {
-		if errors.Is(err, transfer.ErrRejected) && !wasInterrupted {
+		if errors.Is(err, transfer.ErrRejected) && wasWhole {
 			err = errors.Join(err, r.removeMarker())
 		}
 		return app.State{}, fmt.Errorf("restoring the snapshot at height %d: %w", snapshot.Height(), err)
@@ -158,6 +219,7 @@ func (r *Runner) restore(ctx context.Context, snapshot *snapshots.Snapshot) (app
 	if err := r.recordRestored(ctx, want); err != nil {
 		return state, err
 	}
+	r.unreadable.Delete(snapshot.Hash)
 	r.cfg.Logger.Info("state restored", "height", want.Height, "manifest", snapshot.Hash, "took", time.Since(begun).Round(time.Millisecond))
 	return state, r.removeMarker()
 }
@@ -216,34 +278,10 @@ func (r *Runner) recordRestored(ctx context.Context, state certificate.State) er
 	return r.store(ctx, results.AdoptedRecord(state.Height, state.Block, state.Hash))
 }
 
-// hasMarker reports whether a restore has begun and not ended. Info proves nothing then: the Cosmos SDK, for example, commits its
-// height before it restores the code of its contracts.
-func (r *Runner) hasMarker() bool {
-	_, err := os.Lstat(r.snapshots.MarkerFile)
-	return r.snapshots.Keeper != nil && !errors.Is(err, fs.ErrNotExist)
-}
-
 // mayHaveSnapshotAt reports whether a restore can have led to a height. An ABCI application chooses the heights of its snapshots.
 func (r *Runner) mayHaveSnapshotAt(height uint64) bool {
 	if !r.restoresAfterReset() {
 		return false
 	}
 	return r.support() == transfer.OwnHeights || r.snapshots.Keeper.MayBeginPeriod(height)
-}
-
-func (r *Runner) removeMarker() error {
-	if err := diskwatch.Remove(r.snapshots.MarkerFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return durable.SyncDir(filepath.Dir(r.snapshots.MarkerFile))
-}
-
-// errInterrupted explains why a restore that has begun cannot be completed.
-func (r *Runner) errInterrupted(cause error) error {
-	remedy := "reset the application by moving its state aside, and the peer restores it"
-	if r.support() == transfer.OnRequest {
-		remedy = "the peer tries again"
-	}
-	return fmt.Errorf("its restore from a snapshot is incomplete: %w; %s; to do without a snapshot, stop the peer, "+
-		"replace or remove the state, turn snapshot_interval off, and delete %s", cause, remedy, r.snapshots.MarkerFile)
 }

@@ -11,7 +11,7 @@
 // stops only itself.
 //
 // To follow a block, read loop.go (when it is executed), execute.go (its steps) and outcome.go (what is stored). An application's
-// start is in handshake.go and restore.go.
+// start is in handshake.go and restore.go, and the blocks that it needs in retention.go.
 package execution
 
 import (
@@ -72,14 +72,15 @@ type Runner struct {
 	blockCost atomic.Int64 // see BlockCost
 
 	snapshots  SnapshotConfig // zero: the runner uses none
-	neededFrom atomic.Uint64  // see NeededFrom
+	retention  retention
+	unreadable sync.Map // the keys are hashes of manifests: see CannotRestore
 
 	// The loop owns these.
 	turnEnd      time.Time // until when it may keep the gate; zero: it does not hold the gate
 	contradicted error     // why the last block was not committed, if its outcome contradicts the stored one
 	refused      refusedBlock
 	captures     captures
-	lastRestore  restoreAttempt
+	rounds       restoreRounds
 	keptAt       uint64 // the height of the record that precedesKeptRecords has last found
 	infoHeight   uint64 // the application's height at the last Info
 	prunedBelow  uint64 // the argument of the last Store.Prune
@@ -93,7 +94,7 @@ func New(cfg Config) *Runner {
 	r.gate = &gate{conditions: r.conditions, queues: map[queueKey]*queue{}, rests: newRests()}
 	r.captures.writing = make(chan struct{}, 1)
 
-	cfg.Ledger.Retain(cfg.Ledger.Base())
+	r.refreshRetention()
 	return r
 }
 
@@ -136,6 +137,7 @@ func (r *Runner) sampleHealth(ctx context.Context) {
 		select {
 		case <-ticker.C:
 			r.health.sample(r.dueHeight())
+			r.refreshRetention()
 		case <-ctx.Done():
 		}
 	}

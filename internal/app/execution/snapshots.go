@@ -3,8 +3,9 @@ package execution
 import (
 	"context"
 	"io"
+	"sync"
+	"time"
 
-	"grapevine/app"
 	"grapevine/block"
 	"grapevine/internal/app/certificate"
 	"grapevine/internal/app/snapshots"
@@ -13,8 +14,10 @@ import (
 
 // Snapshots keeps and finds the snapshots of the state. The runner makes the calls to the application: see capture.go and restore.go.
 type Snapshots interface {
-	// HoldsCertified reports whether the node has a certified snapshot, which shows that the network makes them.
-	HoldsCertified() bool
+	// HoldsReplacement reports whether the node has a verified snapshot that is newer than all blocks of its ledger.
+	HoldsReplacement() bool
+	// NewestCertified returns the height of the newest snapshot that an empty application could restore from this disk, or 0.
+	NewestCertified() uint64
 	// IsDue reports whether a committed state is to be captured.
 	IsDue(state certificate.State) bool
 	// MayBeginPeriod reports whether a block may be the first of its period, so that peers capture its state.
@@ -22,7 +25,7 @@ type Snapshots interface {
 	// Write stores what write writes. Failed is told why a state that was due is not stored.
 	Write(ctx context.Context, state certificate.State, write func(io.Writer) error) error
 	Failed(height uint64, err error)
-	// Find returns a complete and verified snapshot from which the ledger continues. It may change what the ledger retains. The error
+	// Find returns a complete and verified snapshot from which the ledger continues. The error
 	// has the type Progress if the caller should ask again, as while the ledger catches up. Any other says why there is no snapshot.
 	Find(ctx context.Context, need Need) (*snapshots.Snapshot, error)
 }
@@ -72,40 +75,15 @@ func (r *Runner) support() transfer.Support {
 // isCaptured reports whether the runner captures the state, and can replace it at any time.
 func (r *Runner) isCaptured() bool { return r.snapshots.IsOn && r.support() == transfer.OnRequest }
 
-// hasSnapshots reports whether a snapshot can replace the state, if need be after a reset.
-func (r *Runner) hasSnapshots() bool { return r.snapshots.IsOn && r.snapshots.Keeper.HoldsCertified() }
-
-// NeededFrom returns the height from which on no block may be pruned. Only with snapshots can that be lower than what the ledger retains.
-func (r *Runner) NeededFrom() uint64 { return r.neededFrom.Load() }
-
-// firstNeeded returns the height of the oldest block that a state needs. That is below the ledger's first block only if the application
-// needs it now, since the ledger then fetches it.
-func (r *Runner) firstNeeded(state app.State) uint64 {
-	durable := min(state.Durable, state.Height)
-	if durable == 0 && r.isCaptured() { // it restarts from a snapshot, whose blocks the node keeps
-		durable = state.Height
-	}
-	return min(max(durable+1, r.cfg.Ledger.Base()), state.Height+1)
-}
-
-// retain makes the ledger keep the blocks from a height on, fetch those that it lacks, and skip none.
-func (r *Runner) retain(from uint64) {
-	r.neededFrom.Store(from)
-	r.cfg.Ledger.Retain(from)
-}
-
-// retainFor is retain for a state that follows the ledger. If a snapshot can replace the state, the ledger may skip blocks that no peer has.
-func (r *Runner) retainFor(state app.State) {
-	if !r.hasSnapshots() {
-		r.retain(r.firstNeeded(state))
-		return
-	}
-	r.neededFrom.Store(r.firstNeeded(state))
-	r.cfg.Ledger.Retain(0)
-}
-
 // snapshotClient is the client in whose turns the snapshots of an ABCI application are read.
 const snapshotClient = "snapshots"
+
+const (
+	// snapshotTurn is how long blocks wait for such a call. The node stays ready meanwhile.
+	snapshotTurn = maxDelay / 2
+	// snapshotTimeout limits such a call, since an application may export its state for the first chunk. CometBFT waits as long.
+	snapshotTimeout = 2 * time.Minute
+)
 
 // InTurn calls do like a query. It waits for its turn however busy the application is, and an error of do casts no doubt on the application.
 func (r *Runner) InTurn(ctx context.Context, do func(context.Context) error) error {
@@ -120,9 +98,14 @@ func (r *Runner) InTurn(ctx context.Context, do func(context.Context) error) err
 		}
 		sleep(ctx, infoInterval)
 	}
-	defer t.leave()
 
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	// ABCI lets these calls overlap with blocks. So a slow one gives up its turn, and continues.
+	leave := sync.OnceFunc(t.leave)
+	defer leave()
+	turnEnd := time.AfterFunc(snapshotTurn, leave)
+	defer turnEnd.Stop()
+
+	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
 	return do(ctx)
 }

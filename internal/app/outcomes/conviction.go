@@ -12,6 +12,7 @@ import (
 	"grapevine/durable"
 	"grapevine/internal/app/certificate"
 	"grapevine/internal/files/diskwatch"
+	"grapevine/internal/files/homefile"
 )
 
 // Conviction is a certificate that contradicts this peer's replica. It is immutable.
@@ -22,7 +23,7 @@ type Conviction struct {
 }
 
 // ConvictionFile is in the directory of the results while a conviction stands.
-const ConvictionFile = "contradicted"
+const ConvictionFile = homefile.Contradicted
 
 // convictionFormat has a version, the block's time, the outcome and the signatures.
 const convictionFormat = "1 %d %x %x\n"
@@ -54,7 +55,7 @@ func ReadConviction(dir string, network block.ID) (*Conviction, error) {
 	c, err := parseConviction(text, network)
 	if err != nil {
 		return nil, fmt.Errorf("%s is damaged (%w): it records that the application has diverged: "+
-			"delete the file, and start the peer while the orderers run, so that it compares the states again", path, err)
+			"run peer reset verdict, and start the peer while the orderers run, so that it compares the states again", path, err)
 	}
 	return c, nil
 }

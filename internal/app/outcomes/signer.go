@@ -12,7 +12,8 @@ import (
 	"grapevine/ledger"
 )
 
-// Signer signs the outcomes of the blocks that this orderer has executed and committed. It is safe for concurrent use.
+// Signer signs the outcomes of the blocks that this orderer has executed and committed. A plain member gives them without a
+// signature. It is safe for concurrent use.
 type Signer struct {
 	replica    Replica
 	key        sig.Key
@@ -53,6 +54,8 @@ func (s *Signer) Sign(ctx context.Context, height uint64) (certificate.Outcome, 
 		err = exchange.NotYet
 	case errors.Is(err, execution.ErrUnknown), errors.Is(err, ledger.ErrNotFound):
 		err = exchange.NotHeld
+	case err == nil && !s.replica.Ledger.State().Rules().IsOrderer(s.key.Public()):
+		return certificate.Outcome{}, block.Signature{}, &exchange.Unsigned{Outcome: signed.outcome}
 	}
 	return signed.outcome, signed.signature, err
 }
@@ -61,8 +64,6 @@ func (s *Signer) Sign(ctx context.Context, height uint64) (certificate.Outcome, 
 func (s *Signer) refusal(height uint64) error {
 	state := s.replica.Ledger.State()
 	switch {
-	case !state.Rules().IsOrderer(s.key.Public()):
-		return exchange.NotOrderer
 	case s.replica.App == nil:
 		return exchange.NoApplication
 	case s.isDiverged():

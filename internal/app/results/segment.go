@@ -42,7 +42,7 @@ func (d directory) damaged(path, format string, args ...any) error {
 
 // remedy returns the advice for a damaged file.
 func (d directory) remedy() string {
-	return fmt.Sprintf("stop the peer, delete %s, and keep the application's state; the peer then lacks the earlier results", d.path)
+	return fmt.Sprintf("stop the peer, set %s aside with peer reset results, and keep the application's state; the peer then lacks the earlier results", d.path)
 }
 
 // list returns the first heights of the segments, in ascending order.
@@ -76,7 +76,7 @@ func (d directory) checkHead(path string, raw []byte) (seed uint32, err error) {
 	case !bytes.Equal(raw[:segmentHead], directory{network: network}.head(raw[len(magic)], seed)):
 		return 0, d.damaged(path, "the checksum of its head is wrong")
 	case network != d.network:
-		return 0, fmt.Errorf("%s belongs to the network with genesis %s, and this peer to %s: move %s away", path, network, d.network, d.path)
+		return 0, fmt.Errorf("%s belongs to the network with genesis %s, and this peer to %s: set %s aside with peer reset results", path, network, d.network, d.path)
 	}
 	return seed, nil
 }

@@ -35,7 +35,7 @@ func (d *Draft) Append(data []byte) error {
 	if len(data) > certificate.MaxChunk {
 		return fmt.Errorf("chunk %d has %d bytes: want at most %d", index, len(data), certificate.MaxChunk)
 	}
-	if err := d.store.writeChunk(d.dir, index, data); err != nil {
+	if err := d.store.writeChunk(d.dir, index, data, d.Manifest.Size()+int64(len(data))); err != nil {
 		return err
 	}
 

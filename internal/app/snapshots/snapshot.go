@@ -134,7 +134,7 @@ func (s *Snapshot) PutChunk(index int, data []byte) error {
 	if certificate.ChunkOf(data) != s.Manifest.Chunks[index] {
 		return ErrFalseChunk
 	}
-	if err := s.store.writeChunk(s.dir, index, data); err != nil {
+	if err := s.store.writeChunk(s.dir, index, data, s.Manifest.Size()); err != nil {
 		return err
 	}
 	s.setHas(index, true)

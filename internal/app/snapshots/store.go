@@ -32,6 +32,13 @@ var namePattern = regexp.MustCompile(`^[0-9]+-[0-9a-f]{64}$`)
 
 func nameOf(m *certificate.Manifest) string { return fmt.Sprintf("%d-%s", m.State.Height, m.Hash()) }
 
+// maxMargin is the Margin of a large snapshot.
+const maxMargin = 256 << 20
+
+// Margin returns the disk space that a snapshot of some size leaves free besides the ledger's minimum, below which the node would end.
+// A small snapshot leaves only its own size, since a node that cannot take it cannot prune either.
+func Margin(size int64) int64 { return min(size, maxMargin) }
+
 // Store is a directory of snapshots, which is created with the first one. It is safe for concurrent use.
 type Store struct {
 	dir        string
@@ -44,7 +51,8 @@ type Store struct {
 // Open reads the manifests and signatures in a directory, and changes nothing, so another process may be using it. The store leaves
 // out the snapshots that cannot be read, and the error names them. The store is usable in any case.
 //
-// The store calls checkSpace before it writes a chunk, and returns its error. It may be nil.
+// The store calls checkSpace before it writes a chunk, with the size of its snapshot as far as that is known, and returns its error. It
+// may be nil.
 func Open(dir string, checkSpace func(bytes int64) error) (*Store, error) {
 	s := &Store{dir: dir, checkSpace: checkSpace}
 	entries, damage := os.ReadDir(dir)
@@ -126,9 +134,9 @@ func (s *Store) removeDir(dir string) error {
 }
 
 // writeChunk makes a chunk durable. Syncing each one keeps the ledger's writes from waiting for a large backlog of dirty pages.
-func (s *Store) writeChunk(dir string, index int, data []byte) error {
+func (s *Store) writeChunk(dir string, index int, data []byte, snapshotSize int64) error {
 	if s.checkSpace != nil {
-		if err := s.checkSpace(int64(len(data))); err != nil {
+		if err := s.checkSpace(snapshotSize); err != nil {
 			return err
 		}
 	}

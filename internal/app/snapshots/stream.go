@@ -58,7 +58,7 @@ func openVerified(path string, want certificate.Chunk) (*os.File, error) {
 func (s *Snapshot) ReceiveChunk(index int, from io.Reader) error {
 	want := s.Manifest.Chunks[index]
 	if check := s.store.checkSpace; check != nil {
-		if err := check(int64(want.Size)); err != nil {
+		if err := check(s.Manifest.Size()); err != nil {
 			return err
 		}
 	}

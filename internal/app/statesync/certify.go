@@ -10,6 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/app/certificate"
+	"grapevine/internal/app/divergence"
 	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/snapshots"
 )
@@ -36,6 +37,7 @@ func (k *Keeper) certify(ctx context.Context) {
 		}
 		if k.cfg.Runner.Unavailable() == nil {
 			k.removeObsolete()
+			k.MakeRoom(ctx)
 		}
 
 		select {
@@ -86,6 +88,9 @@ func (k *Keeper) collect(ctx context.Context, mayDial bool) (isDone bool) {
 	if len(open) == 0 {
 		return true
 	}
+	if k.certifiesAlone() {
+		return k.certifyAlone(ctx, open[0], state)
+	}
 
 	reasons := map[block.PublicKey]answer{}
 	for a := range k.survey(ctx, k.whomToAsk(askedForSignatures, mayDial)) {
@@ -96,10 +101,60 @@ func (k *Keeper) collect(ctx context.Context, mayDial bool) (isDone bool) {
 		}
 	}
 
-	if ctx.Err() == nil {
-		k.tracker.lacks(open[0].snapshot, missingFrom(open[0], rules, reasons), k.uncertified())
+	candidate := open[0]
+	switch {
+	case ctx.Err() != nil:
+	case isOutranked(candidate.snapshot, rules, reasons):
+		k.tracker.disputed(candidate.snapshot, errOtherBytes(candidate.snapshot, rules))
+	default:
+		k.tracker.lacks(candidate.snapshot, missingFrom(candidate, rules, reasons), k.uncertified())
 	}
 	return false
+}
+
+// certifyAlone certifies the only orderer's candidate, unless a member objects. It reports whether it has.
+func (k *Keeper) certifyAlone(ctx context.Context, c collection, state *chain.State) bool {
+	s := c.snapshot
+	if s.Hash != k.cfg.Vouched {
+		err := k.dissentFromOwn(ctx, s.Manifest.State)
+		if ctx.Err() != nil {
+			return false
+		}
+		if err != nil {
+			k.tracker.disputed(s, err)
+			return false
+		}
+	}
+	return k.addSignatures(c, []exchange.Offer{{Manifest: s.Hash, Signatures: s.Signed().Signatures}}, state)
+}
+
+// isOutranked reports whether the orderers have certified another snapshot at the height of this peer's. Only their own answers
+// count, since the height in an offer is a claim.
+func isOutranked(s *snapshots.Snapshot, rules *chain.Rules, answers map[block.PublicKey]answer) bool {
+	holders := map[block.ID]int{}
+	for _, orderer := range rules.Orderers {
+		offers := answers[orderer].offers
+		i := slices.IndexFunc(offers, func(o exchange.Offer) bool { return o.Height == s.Height() && o.Manifest != s.Hash })
+		if i < 0 || len(offers[i].Signatures) == 0 {
+			continue
+		}
+
+		holders[offers[i].Manifest]++
+		if holders[offers[i].Manifest] >= rules.Threshold {
+			return true
+		}
+	}
+	return false
+}
+
+// errOtherBytes is the problem of a peer whose snapshot is outranked.
+func errOtherBytes(s *snapshots.Snapshot, rules *chain.Rules) error {
+	if !divergence.CanConvict(rules.Threshold) {
+		return fmt.Errorf("the only orderer has certified other bytes at height %d: keep this replica's state, check that both run "+
+			"the same program with deterministic snapshots, and compare their data", s.Height())
+	}
+	return fmt.Errorf("a quorum of the orderers has certified other bytes at height %d, so this replica may be damaged: "+
+		"run their version of the program, and if it does, reset the application by moving its state aside", s.Height())
 }
 
 // addSignatures adds the signatures in some offers to a collection. It reports whether it has stored a certificate.

@@ -10,7 +10,6 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/app/certificate"
 	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/execution"
 	"grapevine/internal/app/snapshots"
@@ -26,32 +25,34 @@ const (
 	connectTimeout = 15 * time.Second
 )
 
-// search is one call of Find.
+// search looks for one snapshot.
 type search struct {
 	*Keeper
 	need        execution.Need
 	hasDiverged bool
 	choice      choice
+	// isAboveLedger means that the ledger is stranded, and gets the snapshot's blocks only afterwards.
+	isAboveLedger bool
 }
 
-// Find implements execution.Snapshots.
-func (k *Keeper) Find(ctx context.Context, need execution.Need) (*snapshots.Snapshot, error) {
-	rules := k.rules()
-	certifiesAlone := rules.Threshold == 1 && rules.IsOrderer(k.cfg.Key.Public())
+func (k *Keeper) newSearch(need execution.Need) *search {
 	hasDiverged := k.cfg.Runner.Diverged() != nil
-	s := search{k, need, hasDiverged, choice{
+	return &search{Keeper: k, need: need, hasDiverged: hasDiverged, choice: choice{
 		above:        need.Above,
 		below:        need.Below,
 		vouched:      k.cfg.Vouched,
 		rejected:     need.Rejected,
 		doubtsOwn:    hasDiverged || need.IsRepeated,
-		needsWitness: hasDiverged && certifiesAlone,
+		needsWitness: hasDiverged && k.certifiesAlone(),
 		tried:        map[optionKey]bool{},
 		failures:     map[block.PublicKey]int{},
 	}}
+}
 
-	hasVouched := k.cfg.Vouched != block.ID{}
-	if !k.isOn() && !hasVouched {
+// Find implements execution.Snapshots.
+func (k *Keeper) Find(ctx context.Context, need execution.Need) (*snapshots.Snapshot, error) {
+	s := k.newSearch(need)
+	if !k.mayDownload() {
 		if found := s.onDisk(ctx); found != nil {
 			return found, nil
 		}
@@ -60,6 +61,7 @@ func (k *Keeper) Find(ctx context.Context, need execution.Need) (*snapshots.Snap
 
 	// An ABCI application takes only one snapshot, so it waits until the ledger is known to reach the network's height from there.
 	isCaughtUp := k.cfg.IsCaughtUp()
+	hasVouched := k.cfg.Vouched != block.ID{}
 	prefersOwn := !hasVouched && !s.choice.doubtsOwn
 	if prefersOwn && (isCaughtUp || need.Support == transfer.OnRequest) {
 		if found := s.onDisk(ctx); found != nil {
@@ -68,7 +70,6 @@ func (k *Keeper) Find(ctx context.Context, need execution.Need) (*snapshots.Snap
 	}
 
 	if !isCaughtUp {
-		k.cfg.Ledger.Retain(0) // so that it may skip blocks that no peer has
 		return nil, execution.Progress("the ledger catches up first, which shows whether there is a snapshot")
 	}
 	if k.cfg.Ledger.Tip().Height < firstHeight {
@@ -87,12 +88,13 @@ func (s *search) held() map[optionKey]presence {
 	held := map[optionKey]presence{}
 	for _, stored := range s.cfg.Store.All() {
 		isTrusted := s.wasCertified(stored) || s.choice.vouchesFor(stored.Hash)
-		if !isTrusted || s.check(stored.Manifest) != nil || stored.Height() > s.cfg.Ledger.Tip().Height {
+		isAboveLedger := stored.Height() > s.cfg.Ledger.Tip().Height
+		if !isTrusted || s.check(stored.Manifest) != nil || isAboveLedger != s.isAboveLedger {
 			continue
 		}
 
 		key := optionKey{stored.Height(), stored.Hash}
-		switch continues := s.continuesFrom(stored.Manifest.State); {
+		switch continues := isAboveLedger || s.continuesFrom(stored.Manifest.State); {
 		case continues && stored.IsComplete():
 			held[key] = whole
 		case continues:
@@ -139,6 +141,12 @@ func (s *search) inNetwork(ctx context.Context) (*snapshots.Snapshot, error) {
 		state := s.cfg.Ledger.State()
 		options := s.choice.options(state.Rules(), s.held(), answers)
 		best := s.choice.best(state.Rules(), options)
+		if mayHaveNewOrderers := s.isAboveLedger && best == nil && len(options) > 0; mayHaveNewOrderers {
+			state = s.cfg.LaterState()
+			options = s.choice.options(state.Rules(), s.held(), answers)
+			best = s.choice.best(state.Rules(), options)
+		}
+
 		if best == nil && s.mayHearMore(answers, state.Rules()) {
 			return nil, execution.Progress("the peer connects to the orderers, to ask them for a snapshot")
 		}
@@ -185,129 +193,6 @@ func (s *search) errNone(options []*option, rules *chain.Rules) error {
 	}
 	return fmt.Errorf("no offered snapshot is certified by %d of the current orderers: unless as many have a state already, "+
 		"start once with --app-snapshot and the hash in the status of a peer that you trust", rules.Threshold)
-}
-
-// fetch gets what this peer lacks of an option. The blocks come before the chunks, since the others may prune them during a long download.
-func (s *search) fetch(ctx context.Context, o *option, state *chain.State) (*snapshots.Snapshot, error) {
-	m, err := s.manifestOf(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	if m.State.Height != o.height {
-		return nil, fmt.Errorf("its manifest has the height %d", m.State.Height)
-	}
-	if err := s.awaitBlocks(ctx, o.height); err != nil {
-		return nil, err
-	}
-	if err := s.check(m); err != nil {
-		return nil, err
-	}
-
-	stored := s.cfg.Store.Find(o.manifest)
-	switch {
-	case stored != nil && s.wasCertified(stored):
-	case len(o.signatures) >= state.Rules().Threshold:
-		stored, err = s.cfg.Store.Add(m, snapshots.Signed{At: max(state.Tip.Height+1, o.height), Signatures: o.signatures})
-	case s.choice.vouchesFor(o.manifest):
-		stored, err = s.cfg.Store.Add(m, s.signAlone(o.manifest))
-	default:
-		err = errors.New("it has just been deleted")
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	if s.verify(ctx, stored) {
-		return stored, nil
-	}
-	return stored, s.download(ctx, stored, o.sources)
-}
-
-// manifestOf returns an option's manifest, from the disk or from the first source that has it.
-func (s *search) manifestOf(ctx context.Context, o *option) (*certificate.Manifest, error) {
-	if stored := s.cfg.Store.Find(o.manifest); stored != nil {
-		return stored.Manifest, nil
-	}
-
-	failure := errors.New("no member offers it")
-	for _, source := range o.sources {
-		m, err := s.cfg.Peers.Manifest(ctx, source, o.manifest)
-		if err == nil {
-			return m, nil
-		}
-		failure = fmt.Errorf("no member sends its manifest: %w", err)
-	}
-	return nil, failure
-}
-
-// check returns an error if a snapshot is known to be of no use here.
-func (s *search) check(m *certificate.Manifest) error {
-	if isStream := len(m.Descriptor) == 0; isStream != (s.need.Support == transfer.OnRequest) {
-		return errors.New("another kind of application has made it")
-	}
-	if s.isAbandoned(m.State) {
-		return fmt.Errorf("its block %s is on another branch of the chain", m.State.Block.Short())
-	}
-
-	// A certificate may be older than a repair, or come from a single orderer whose replica is wrong. So it overrules no results
-	// without a verdict.
-	if !s.hasDiverged && s.isContradicted(m.State) && !s.choice.vouchesFor(m.Hash()) {
-		return errors.New("this peer has computed another state for that block: compare the hashes with other peers, " +
-			"and if this peer's are wrong, stop it and delete its results directory")
-	}
-	return nil
-}
-
-// awaitBlocks has the ledger fetch the blocks above a height, and waits for them.
-func (s *search) awaitBlocks(ctx context.Context, height uint64) error {
-	l := s.cfg.Ledger
-	l.Retain(height) // that block too, if a neighbour has it: see KeepFrom
-
-	type position struct{ base, tip, backfilled uint64 }
-	var last position
-	var movedAt time.Time
-	for {
-		if _, isKnown := s.blockAt(height); isKnown && l.Base() <= height+1 {
-			return nil
-		}
-
-		if now := (position{l.Base(), min(l.Tip().Height, height), s.cfg.Backfilled()}); now != last {
-			last, movedAt = now, time.Now()
-		}
-		if time.Since(movedAt) > blockTimeout {
-			return fmt.Errorf("the ledger has the blocks %d to %d, and does not get those between it and the snapshot: wait for the next snapshot, "+
-				"or if this peer has pruned them, stop it and move its ledger away (peer ledger reset)", l.Base(), l.Tip().Height)
-		}
-
-		s.report("the peer fetches the blocks above height %d, and has those from %d on", height, l.Base())
-		if !sleep(ctx, firstPause) {
-			return ctx.Err()
-		}
-	}
-}
-
-// download fetches the missing chunks.
-func (s *search) download(ctx context.Context, stored *snapshots.Snapshot, sources []block.PublicKey) error {
-	if len(sources) == 0 {
-		return fmt.Errorf("%d of its chunks are damaged or missing, and no member offers it", len(stored.Missing()))
-	}
-
-	// Unfinished downloads must not pile up. A newer one stays, since its sources may return.
-	for _, other := range s.cfg.Store.All() {
-		isUseless := !other.IsComplete() || !s.continuesFrom(other.Manifest.State)
-		if other.Height() < stored.Height() && isUseless {
-			s.remove(other)
-		}
-	}
-
-	chunks := len(stored.Manifest.Chunks)
-	mebibytes := float64(stored.Manifest.Size()) / (1 << 20)
-	report := func() {
-		s.report("the peer downloads the snapshot at height %d (%.1f MiB), and has %d of %d chunks",
-			stored.Height(), mebibytes, chunks-len(stored.Missing()), chunks)
-	}
-	report()
-	return s.cfg.Peers.Download(ctx, stored, sources, report)
 }
 
 func (s *search) report(format string, args ...any) {

@@ -61,6 +61,10 @@ func (k *Keeper) usable() []*snapshots.Snapshot {
 // so that a snapshot outlives the orderers that have made it.
 func (k *Keeper) signatures(s *snapshots.Snapshot) certificate.Signatures {
 	signatures := certificate.Signatures{}
+	if k.certifiesAlone() && !k.wasCertified(s) { // the members have not been asked yet, or one objects
+		return signatures
+	}
+
 	maps.Copy(signatures, s.Signed().Signatures)
 	if _, hasSigned := signatures[k.cfg.Key.Public()]; !hasSigned && k.wasCertified(s) {
 		maps.Copy(signatures, k.signAlone(s.Hash).Signatures)
@@ -92,9 +96,19 @@ func (h holder) Offers() (offers []exchange.Offer, _ error) {
 	return offers, nil
 }
 
-// HoldsCertified implements execution.Snapshots.
-func (k *Keeper) HoldsCertified() bool {
-	return k.governsPruning() && slices.ContainsFunc(k.cfg.Store.All(), k.wasCertified)
+// dependable returns the snapshots that replace the blocks below them, the newest first.
+func (k *Keeper) dependable() []*snapshots.Snapshot {
+	return slices.DeleteFunc(k.usable(), func(s *snapshots.Snapshot) bool {
+		return !k.wasCertified(s) || k.cfg.Runner.CannotRestore(s.Hash)
+	})
+}
+
+// NewestCertified implements execution.Snapshots.
+func (k *Keeper) NewestCertified() uint64 {
+	if all := k.dependable(); len(all) > 0 {
+		return all[0].Height()
+	}
+	return 0
 }
 
 // governsPruning reports whether the peer prunes only below its snapshots.
@@ -114,12 +128,11 @@ func (k *Keeper) KeepFrom() uint64 {
 		return needed
 	}
 
-	for _, s := range slices.Backward(k.usable()) {
-		if k.wasCertified(s) {
-			return min(needed, s.Height())
-		}
+	all := k.dependable()
+	if len(all) == 0 {
+		return 0
 	}
-	return 0
+	return min(needed, all[len(all)-1].Height())
 }
 
 // removeObsolete deletes the snapshots that are wrong or replaced. It must not run during a restore, or while the results are in doubt.
@@ -135,7 +148,7 @@ func (k *Keeper) removeObsolete() {
 			k.remove(s)
 		case k.wasCertified(s):
 			certified++
-			hasComplete = hasComplete || s.IsComplete()
+			hasComplete = hasComplete || (s.IsComplete() && !k.cfg.Runner.CannotRestore(s.Hash))
 		}
 	}
 }

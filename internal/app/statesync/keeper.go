@@ -4,7 +4,10 @@
 //
 // A snapshot begins as a candidate (take.go). Its holder collects the orderers' signatures (certify.go), offers it to other peers
 // and keeps its blocks (held.go), until two later ones are certified. To restore, a peer ranks what it and others hold (choice.go, a
-// core), and fetches the best (find.go). Ordering waits for none of this.
+// core), and fetches the best (find.go, fetch.go). Ordering waits for none of this.
+//
+// Three files keep the last copy of a state safe: dissent.go from a single orderer that is wrong, stranded.go after a long absence,
+// and room.go on a full disk.
 package statesync
 
 import (
@@ -38,6 +41,14 @@ type Config struct {
 	Vouched block.ID
 	// IsCaughtUp reports whether the ledger is at the network's height, so that its orderers are the current ones.
 	IsCaughtUp func() bool
+	// IsStranded reports whether no peer seems to have the ledger's next block any more.
+	IsStranded func() bool
+	// LaterState returns the latest verified state of the chain, which has the current orderers even if the ledger is stranded.
+	LaterState func() *chain.State
+	// IsShortOfRoom reports whether the disk is so full that a large snapshot gets no further chunk.
+	IsShortOfRoom func() bool
+	// Differing returns the members whose last claims have differed from this replica.
+	Differing func() []block.PublicKey
 	// Backfilled returns a number that changes while the ledger receives old blocks.
 	Backfilled func() uint64
 	Logger     *slog.Logger
@@ -55,6 +66,9 @@ type Keeper struct {
 	// hasSnapshots is set once the application is known to make snapshots.
 	hasSnapshots atomic.Bool
 	taken        chan struct{} // has an element after a candidate was stored
+
+	fetching    chan struct{}                      // has an element while a search stores a snapshot
+	replacement atomic.Pointer[snapshots.Snapshot] // see HoldsReplacement
 }
 
 // pollInterval is the time between two looks at the store, and at an ABCI application's snapshots.
@@ -67,6 +81,7 @@ func New(cfg Config) *Keeper {
 		tracker:     tracker{log: cfg.Logger},
 		started:     time.Now(),
 		startHeight: cfg.Ledger.Tip().Height,
+		fetching:    make(chan struct{}, 1),
 		taken:       make(chan struct{}, 1),
 	}
 }
@@ -78,6 +93,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 		loops.Go(func() { k.copyListed(ctx) })
 		loops.Go(func() { k.certify(ctx) })
 	}
+	if k.mayDownload() {
+		loops.Go(func() { k.fetchReplacements(ctx) })
+	}
 
 	<-ctx.Done()
 	loops.Wait()
@@ -85,6 +103,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 func (k *Keeper) isOn() bool { return k.cfg.Interval > 0 }
+
+func (k *Keeper) mayDownload() bool { return k.isOn() || k.cfg.Vouched != block.ID{} }
 
 func (k *Keeper) rules() *chain.Rules { return k.cfg.Ledger.State().Rules() }
 

@@ -64,6 +64,7 @@ func (k *Keeper) take(ctx context.Context, state certificate.State, descriptor [
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		k.MakeRoom(ctx)
 		return draft.Append(chunk)
 	})
 	if err := cmp.Or(err, ctx.Err()); err != nil {

@@ -1,6 +1,7 @@
 package statesync
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -23,7 +24,10 @@ type tracker struct {
 	failure  error // since the last snapshot was taken
 	lacking  block.ID
 	missing  []Missing // from lacking
+	dispute  error     // about lacking, in place of missing
 	warnedAt time.Time
+
+	replacing string // how far the search of a stranded peer is; "": there is none
 }
 
 // failed records why a snapshot was not stored, or with nil, that one was.
@@ -42,13 +46,40 @@ func (t *tracker) failed(err error) {
 func (t *tracker) lacks(s *snapshots.Snapshot, missing []Missing, uncertified int) {
 	t.mu.Lock()
 	isRepeated := t.lacking == s.Hash
-	t.lacking, t.missing = s.Hash, missing
+	t.lacking, t.missing, t.dispute = s.Hash, missing, nil
 	warns := isRepeated && uncertified > 1 && t.mayWarn()
 	t.mu.Unlock()
 
 	if warns {
 		t.log.Warn("snapshots are not certified, so no further blocks are pruned", "height", s.Height(), "missing", describe(missing))
 	}
+}
+
+// disputed records that other replicas contradict a snapshot.
+func (t *tracker) disputed(s *snapshots.Snapshot, err error) {
+	t.mu.Lock()
+	t.lacking, t.missing, t.dispute = s.Hash, nil, err
+	warns := t.mayWarn()
+	t.mu.Unlock()
+
+	if warns {
+		t.log.Warn("snapshots are not certified, so no further blocks are pruned", "height", s.Height(), "err", err)
+	}
+}
+
+func (t *tracker) stranded(progress string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.replacing = progress
+}
+
+func (t *tracker) whyStranded() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.replacing == "" {
+		return nil
+	}
+	return fmt.Errorf("the peer keeps its blocks until it holds a later snapshot of the state: %s", t.replacing)
 }
 
 func (t *tracker) mayWarn() bool {
@@ -73,5 +104,6 @@ func (t *tracker) fill(status *Status) {
 	status.Problem = t.failure
 	if t.lacking == status.Candidate {
 		status.Missing = t.missing
+		status.Problem = cmp.Or(t.failure, t.dispute)
 	}
 }

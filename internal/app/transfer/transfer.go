@@ -45,9 +45,12 @@ type Remote interface {
 	// InitChain does what Info has deferred, if anything. It is called after each Info that reports height 0, once replay is chosen.
 	InitChain(ctx context.Context, network app.Network) error
 
-	// ListSnapshots and LoadChunk are called like Query, one at a time. Their failure affects no other call.
+	// ListSnapshots and LoadChunk are called like Query, one at a time, but a slow call overlaps with blocks.
+	// Their failure affects no other call.
 	ListSnapshots(ctx context.Context) ([]Listed, error)
 	LoadChunk(ctx context.Context, snapshot Listed, index int) ([]byte, error)
+	// Refuses returns an error if an answer of the application's present process rules a snapshot out. It may be called at any time.
+	Refuses(snapshot Listed) error
 	// Apply restores a snapshot with a state's hash into an application that has reported height 0. No other call overlaps it.
 	Apply(ctx context.Context, snapshot Listed, hash []byte, chunks Chunks) error
 }
@@ -63,5 +66,5 @@ type Listed struct {
 // Chunks returns a verified chunk, which is valid until the next call.
 type Chunks func(index int) ([]byte, error)
 
-// ErrRejected is matched if an application has not accepted a snapshot, and has got no chunk of it.
+// ErrRejected is matched if an application has not accepted a snapshot, nor any chunk of it.
 var ErrRejected = errors.New("the application rejects the snapshot")

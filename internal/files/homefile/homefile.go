@@ -50,6 +50,13 @@ const (
 // LedgerLock is the file in the directory Ledger that a process locks while it has the ledger open.
 const LedgerLock = "process.lock"
 
+// The files in the directory Results that record a verdict on the application.
+const (
+	Diverged     = "diverged"
+	Contradicted = "contradicted"
+	Refused      = "refused"
+)
+
 // SegmentSuffix ends the names of the files in the directory Journal.
 const SegmentSuffix = ".journal"
 

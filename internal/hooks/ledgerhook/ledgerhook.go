@@ -7,3 +7,6 @@ import "grapevine/ledger"
 
 // Open opens a node's ledger. Only tests replace it, before they create a node.
 var Open = ledger.Open
+
+// DiskSpace tells a node's snapshots how full their disk is.
+var DiskSpace = ledger.DiskSpace

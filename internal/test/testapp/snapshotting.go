@@ -45,11 +45,21 @@ func (h head) padding() io.Reader {
 // Snapshot implements app.Snapshotter.
 func (s *Snapshotting) Snapshot(ctx context.Context) (app.Snapshot, error) {
 	var state app.State
-	if err := s.at(ctx, "Snapshot", func() { state = s.last() }); err != nil {
+	var isPartial bool
+	if err := s.at(ctx, "Snapshot", func() { state, isPartial = s.last(), s.isHalfRestored }); err != nil {
 		return nil, err
 	}
+	if isPartial {
+		return nil, errors.New("the state is incomplete")
+	}
+
+	h := head{Height: state.Height, Salt: s.Salt.Load(), Block: state.Block}
+	if state.Height > 0 {
+		h.Padding = uint64(s.Padding)
+		h.Hash = [sha256.Size]byte(state.Hash)
+	}
 	s.Views.Add(1)
-	return view{s, head{state.Height, s.Salt.Load(), uint64(s.Padding), state.Block, [sha256.Size]byte(state.Hash)}}, nil
+	return view{s, h}, nil
 }
 
 type view struct {

@@ -109,7 +109,7 @@ func (a *App) at(ctx context.Context, point string, do func()) error {
 	if a.down || a.lost && point != "Info" {
 		return errors.New("connection refused")
 	}
-	if a.isHalfRestored && !slices.Contains([]string{"Info", "Restore", "Restoring"}, point) {
+	if a.isHalfRestored && !slices.Contains([]string{"Info", "Snapshot", "Restore", "Restoring"}, point) {
 		a.violations = append(a.violations, fmt.Errorf("%s at height %d, after an interrupted restore", point, height))
 	}
 	isOrdered := !slices.Contains([]string{"Info", "Committed", "Recheck", "Write"}, point)

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"grapevine/cmd/internal/cli"
+	homes "grapevine/home"
+	"grapevine/internal/admin/repair"
+)
+
+func resetCommand() *cobra.Command {
+	var home string
+	cmd := &cobra.Command{
+		Use:   "reset PART… --home DIR",
+		Short: "Set aside what a peer has stored about its application",
+		Long: `Rename parts of a stopped peer's home, when its status or the manual asks for that:
+
+  results          the results of executed blocks, including the verdict
+  verdict          the record that the application has diverged, or that a replay was refused
+  snapshots        all snapshots of the state, and the record of an incomplete restore, after
+                   which you must reset the application too
+  snapshots/NAME   one snapshot, by the name of its directory
+
+The command deletes nothing, and does not touch the application's own state. For the ledger, use
+peer ledger reset.`,
+		Example: `  peer reset results --home alice
+  peer reset results snapshots --home alice`,
+		Args: checkParts,
+	}
+	homeFlag(cmd, &home)
+	out := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, parts []string) error {
+		if err := checkHome(home); err != nil {
+			return err
+		}
+		if _, err := homes.Load(home); err != nil {
+			return err
+		}
+
+		moves, err := repair.Reset(home, parts...)
+		if err != nil {
+			return err
+		}
+
+		state := "has no " + strings.Join(parts, " and no ")
+		if len(moves) == 0 {
+			state += ", and was not changed"
+		}
+		result := repairResult{Home: home, SetAside: moves}
+		return out.Print(cmd, result, func(w io.Writer) { result.table(w, state) })
+	}
+	return cmd
+}
+
+func checkParts(_ *cobra.Command, parts []string) error {
+	const want = "want results, verdict, snapshots or snapshots/NAME; for the ledger, use peer ledger reset"
+	if len(parts) == 0 {
+		return fmt.Errorf("no part is named: %s", want)
+	}
+	for _, part := range parts {
+		if !repair.IsPart(part) {
+			return fmt.Errorf("unknown part %q: %s", part, want)
+		}
+	}
+	return nil
+}

@@ -83,6 +83,10 @@ func (w *testNetwork) killLeader() {
 }
 
 // The links need about 40 s for the transactions, which is many times the first time-out.
+//
+// A run takes longer if an orderer falls behind, since it stays behind while the links are full. Each round then needs all three
+// others, and fails if the leader sends a whole block because it doubts their pools. Such failures double the time-out to 8 or
+// 16 s, and each turn of the lagging orderer as the leader costs a whole one.
 func TestSoakBFTOnSlowLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, _ := bftOrderers()

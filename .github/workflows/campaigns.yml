@@ -27,7 +27,8 @@ jobs:
           - --backups
           - --byzantine 100 --kinds 'killed,paused,restored,run twice,censor,full censor,planned stop'
           - --cosmos
-          - --figures
+          - --figures 10 '^TestSoak'
+          - --figures 10 '^Test([^S]|S[^o]|So[^a])' # all other tests
           - --flips
           - --follower
           - --ledger

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/api"
 	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/testnet/local"
 )
 
@@ -144,7 +145,7 @@ func TestArrivalsAreSeenEverywhere(t *testing.T) {
 		tip, err := api.Dial(net.Peers[0].API).Status(t.Context())
 		return err == nil && s.count() >= *watchedPeers**watchedPeers*int(min(tip.Height, 32))
 	}
-	eventually(t, everywhere, "what peers remember is not on all streams")
+	clitest.Eventually(t, everywhere, "what peers remember is not on all streams")
 	old := s.count()
 	begun := time.Now()
 	load()
@@ -152,7 +153,7 @@ func TestArrivalsAreSeenEverywhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool {
+	clitest.Eventually(t, func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, reader := range net.Peers {

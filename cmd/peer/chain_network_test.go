@@ -83,7 +83,7 @@ func TestLargeAnotherOrderer(t *testing.T) {
 	ids := []string{open.Peers[0].ID, open.Peers[1].ID, open.Peers[2].ID}
 
 	peer(t, at(2, "chain", "propose", "--exclude", ids[2], "--add-orderer", ids[1], "--remove-orderer", ids[0], "--submit")...).Want(t, cli.ExitOK)
-	eventually(t, func() bool {
+	clitest.Eventually(t, func() bool {
 		return strings.Contains(peer(t, at(2, "status", "-o", "json")...).Out, `"neighbours":0,`)
 	}, "the excluded peer is still connected")
 	peer(t, at(0, "tx", "submit", "goes on", "--wait", "--timeout", hang.String(), "--key", filepath.Join(n.dir, "client.key"))...).Want(t, cli.ExitOK)

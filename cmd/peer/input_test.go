@@ -26,7 +26,7 @@ func withOpenPipe(t *testing.T, args ...string) (cmd *exec.Cmd, stdin io.WriteCl
 
 func (d *desk) awaitTaken(t *testing.T, count int) {
 	t.Helper()
-	eventually(t, func() bool { return len(d.taken()) == count }, "the node has not got %d payloads", count)
+	clitest.Eventually(t, func() bool { return len(d.taken()) == count }, "the node has not got %d payloads", count)
 }
 
 func TestOpenPipeIsSubmittedAsItArrives(t *testing.T) {
@@ -100,7 +100,7 @@ func TestWaitForInputIsStatedAndEndsAtASignal(t *testing.T) {
 			cmd.Dir, cmd.Stderr = t.TempDir(), said
 			testkit.Must(cmd.StdinPipe())
 			testkit.NoError(t, cmd.Start())
-			eventually(t, func() bool { return strings.Contains(said.String(), "the standard input") }, "it says %s", said)
+			clitest.Eventually(t, func() bool { return strings.Contains(said.String(), "the standard input") }, "it says %s", said)
 
 			testkit.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 			if cmd.Wait() == nil || !strings.Contains(said.String(), "interrupted") {

@@ -45,7 +45,7 @@ func TestSoakKilledOrderers(t *testing.T) {
 	defer client.Close()
 	height := func() (h uint64) {
 		t.Helper()
-		eventually(t, func() bool {
+		clitest.Eventually(t, func() bool {
 			s, err := client.Status(t.Context())
 			h = s.GetHeight()
 			return err == nil
@@ -60,7 +60,7 @@ func TestSoakKilledOrderers(t *testing.T) {
 		}
 		return slices.IndexFunc(net.Peers, func(p local.Peer) bool { return p.ID == peerIDOf(t, b.Header.Producer) })
 	}
-	eventually(t, func() bool { return height() > 3 }, "the orderers make no blocks")
+	clitest.Eventually(t, func() bool { return height() > 3 }, "the orderers make no blocks")
 
 	var leaders, others []time.Duration
 	for i := range kills {
@@ -71,7 +71,7 @@ func TestSoakKilledOrderers(t *testing.T) {
 		}
 		n.do(t, "kill", strconv.Itoa(victim)).Want(t, cli.ExitOK)
 		before, killed := height(), time.Now()
-		eventually(t, func() bool { return height() > before }, "no block follows block %d after peer %d was killed", before, victim)
+		clitest.Eventually(t, func() bool { return height() > before }, "no block follows block %d after peer %d was killed", before, victim)
 		if took := time.Since(killed); victim == leader {
 			leaders = append(leaders, took)
 		} else {

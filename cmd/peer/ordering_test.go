@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
 	"grapevine/testnet/local"
 )
@@ -89,7 +90,7 @@ func TestLargeSwitchToBFT(t *testing.T) {
 	n.lose(t, 3)
 	peer(t, "restore", backup, "--home", open.Peers[3].Home).Want(t, cli.ExitOK)
 	n.do(t, "start", "3", "--timeout", hang.String()).Want(t, cli.ExitOK)
-	eventually(t, func() bool {
+	clitest.Eventually(t, func() bool {
 		log, err := os.ReadFile(open.Peers[3].Log())
 		return err == nil && strings.Contains(string(log), "a block has included its marker")
 	}, "the restored orderer does not return")

@@ -21,11 +21,11 @@ func TestLogsAreShownAndFollowed(t *testing.T) {
 	followed := &testkit.Buffer{}
 	follow.Stdout = followed
 	testkit.NoError(t, follow.Start())
-	eventually(t, func() bool { return followed.String() != "" }, "no old lines")
+	clitest.Eventually(t, func() bool { return followed.String() != "" }, "no old lines")
 
 	n.submitTo(t, 1, "hello")
 	accepted := regexp.MustCompile(`peer 1 +INFO block accepted  height=1 .* from=peer-0 .* latency=\S+s `)
-	eventually(t, func() bool { return accepted.MatchString(followed.String()) }, "no block in %s", followed)
+	clitest.Eventually(t, func() bool { return accepted.MatchString(followed.String()) }, "no block in %s", followed)
 	testkit.NoError(t, follow.Process.Signal(os.Interrupt))
 	testkit.NoError(t, follow.Wait())
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/internal/cli/clitest"
 )
 
 // overview returns the output of peer testnet status.
@@ -22,7 +23,7 @@ func (n testnet) overview(t *testing.T) (all testnetOverview) {
 // leader waits until the orderers have a leader, and returns its number.
 func (n testnet) leader(t *testing.T, butNot ...int) (i int) {
 	t.Helper()
-	eventually(t, func() bool {
+	clitest.Eventually(t, func() bool {
 		i = slices.IndexFunc(n.overview(t).Peers, func(s peerStatus) bool { return s.Role == "leader" && s.State == "ready" })
 		return i >= 0 && !slices.Contains(butNot, i)
 	}, "the orderers have no leader other than %v", butNot)
@@ -76,13 +77,13 @@ func TestLargeTestnetLosesItsLeader(t *testing.T) {
 	if all.Orderers != 4 || all.Threshold != 3 || all.Term < 2 || all.Peers[first].Role != "orderer" || all.Peers[first].State != "down" || all.Peers[4].Role != "" {
 		t.Errorf("without the first leader the status is %+v", all)
 	}
-	eventually(t, func() bool {
+	clitest.Eventually(t, func() bool {
 		r := peer(t, "status", "--dir", n.dir, "--peer", "4").Want(t, cli.ExitOK)
 		return strings.Contains(r.Out, all.Peers[second].PeerID+" (peer-"+strconv.Itoa(second)+")  leader  at 127.0.0.1:")
 	}, "a peer that is no orderer does not name the leader")
 	n.do(t, "kill", strconv.Itoa(second)).Want(t, cli.ExitOK)
 	missing := "2 of 4 orderers are reachable, and the quorum is 3: "
-	eventually(t, func() bool {
+	clitest.Eventually(t, func() bool {
 		reasons := 0
 		for _, s := range n.overview(t).Peers {
 			if strings.HasPrefix(s.Reason, missing) && strings.Contains(s.Reason, all.Peers[first].PeerID[44:]) && strings.Contains(s.Reason, all.Peers[second].PeerID[44:]) {
@@ -91,7 +92,7 @@ func TestLargeTestnetLosesItsLeader(t *testing.T) {
 		}
 		return reasons == 3
 	}, "the running peers do not name the missing orderers")
-	eventually(t, func() bool {
+	clitest.Eventually(t, func() bool {
 		var s struct {
 			Orderers []struct {
 				PeerID    string `json:"peer_id"`

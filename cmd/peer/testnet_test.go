@@ -92,11 +92,6 @@ func (n testnet) pids(t *testing.T) []int {
 // speed.
 const hang = testkit.Deadline
 
-func eventually(t *testing.T, so func() bool, format string, args ...any) {
-	t.Helper()
-	clitest.Eventually(t, so, format, args...)
-}
-
 func (n testnet) lines(t *testing.T, count int) string {
 	t.Helper()
 	var b strings.Builder
@@ -199,7 +194,7 @@ func TestTestnetLosesNothing(t *testing.T) {
 	goesOn := func() { // waits until 100 more transactions are acknowledged, or the load has ended
 		t.Helper()
 		had := n.acknowledged(t)
-		eventually(t, func() bool {
+		clitest.Eventually(t, func() bool {
 			select {
 			case <-over:
 				return true

@@ -171,7 +171,12 @@ func CheckHelp(t *testing.T, root *cobra.Command) int {
 // Eventually is testkit.Wait with a formatted message for the failure.
 func Eventually(t *testing.T, holds func() bool, format string, args ...any) {
 	t.Helper()
-	testkit.Wait(t, fmt.Sprintf(format, args...), holds)
+	testkit.WaitNoError(t, "the condition holds", func() error {
+		if !holds() {
+			return fmt.Errorf(format, args...)
+		}
+		return nil
+	})
 }
 
 // CheckExited checks that all processes have exited. A zombie counts as exited.

@@ -56,10 +56,10 @@ func (c *File) WarnOfCertifiers(ctx context.Context, n Node, current Current, pr
 	before := max(all.provableFrom(current.Rules), oldest.Base)
 	after := all.provableFrom(next)
 	if after > before {
-		fmt.Fprintf(warnings, "warning: after this change the results of blocks %d to %d cannot be proved, unless %d of %s have them: %s. "+
-			"To rebuild them at a peer that has all blocks, stop it, reset its application, and start it once with --snapshot-interval 0. "+
-			"Otherwise, fetch the proofs that you need before the change\n",
-			before, after-1, next.Threshold, count(len(next.Orderers), "orderer"), all.lacking(next, before))
+		fmt.Fprintf(warnings, "warning: after this change the results of blocks %d to %d cannot be proved, since too few orderers have them: %s. "+
+			"To rebuild them at a peer that has all blocks, stop it, run peer reset results, reset its application, and start it once with "+
+			"--snapshot-interval 0. Otherwise, fetch the proofs that you need before the change\n",
+			before, after-1, all.lacking(next, before))
 	}
 	return nil
 }

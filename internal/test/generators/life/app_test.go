@@ -46,10 +46,16 @@ func addApps(rng *rand.Rand, s *setup, steps []step) []step {
 
 // newApp returns the application of a peer, or nil.
 func (w *network) newApp(number int) *testapp.Snapshotting {
-	if !w.setup.Apps {
+	isAnchor := number == 0
+	if !w.setup.Apps || w.setup.Mishaps && isAnchor {
 		return nil
 	}
-	return &testapp.Snapshotting{App: &testapp.App{Anonymous: number%2 == 1, Volatile: number%3 == 2}, Padding: 20 << 10}
+	return &testapp.Snapshotting{App: &testapp.App{Anonymous: number%2 == 1, Volatile: number%3 == 2}, Padding: snapshotBytes}
+}
+
+// replicas returns the admitted peers that have an application.
+func (w *network) replicas() []*peer {
+	return slices.DeleteFunc(w.admitted(), func(p *peer) bool { return p.app == nil })
 }
 
 // onApp returns an action that applies if peers have applications.
@@ -141,7 +147,7 @@ func (w *network) checkApps() {
 	}
 	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
 	defer cancel()
-	for _, p := range w.admitted() {
+	for _, p := range w.replicas() {
 		answer, height, err := p.node().Query(ctx, app.Query{}, tip)
 		if err != nil || height == tip && !bytes.Equal(answer.Data, hash) {
 			w.fail("an application has a wrong state", "%v has %x at height %d, want %x at height %d: %v", p, answer.Data, height, hash, tip, err)
@@ -151,7 +157,7 @@ func (w *network) checkApps() {
 				continue
 			}
 			got, _, err := p.node().Result(ctx, t)
-			if mayLack := p.hasForgot.Load() || p.app.Restores.Load() > 0; err != nil && mayLack {
+			if mayLack := p.hasForgot.Load() || p.hasAdopted || p.app.Restores.Load() > 0; err != nil && mayLack {
 				continue
 			}
 			if want := testapp.Result(t); err != nil || !bytes.Equal(got.Data, want.Data) || got.Code != want.Code {
@@ -161,6 +167,9 @@ func (w *network) checkApps() {
 		}
 	}
 	for _, p := range w.peers() {
+		if p.app == nil {
+			continue
+		}
 		if err := p.app.Violations(); err != nil {
 			w.fail("an application is called out of order", "%v: %v", p, err)
 		}

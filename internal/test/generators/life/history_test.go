@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/internal/test/generators/explore"
 	"grapevine/internal/test/testapp"
 	"grapevine/ledger"
@@ -23,6 +24,7 @@ type history struct {
 	marked  map[block.ID]bool    // the markers among them
 	hashes  map[uint64][]byte    // of the application's state, by height
 	firsts  map[uint64]*block.Tx // the first transaction of each block
+	sealed  []chain.Sealed       // the delivered blocks, in lives with mishaps
 }
 
 func (h *history) init(w *network) {
@@ -81,7 +83,19 @@ func (h *history) deliver(b *block.Block) {
 	defer h.mu.Unlock()
 	h.hashes[b.Height] = testapp.Hash(h.hashes[b.Height-1], b.ID(), b.Txs)
 	h.firsts[b.Height] = b.Txs[0]
+	if h.w.setup.Mishaps {
+		seal, err := h.w.anchor().ledger().Seal(b.Height)
+		h.w.must(err)
+		h.sealed = append(h.sealed, chain.Sealed{Block: b, Seal: seal})
+	}
 	h.delivered.Store(b.Height)
+}
+
+// wholeChain returns the delivered blocks. Operators may use them only if they have each somewhere.
+func (h *history) wholeChain() []chain.Sealed {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.sealed
 }
 
 // outcomeAt returns the right hash after a block, and its first transaction. Both are nil until the anchor has delivered the block.

@@ -93,6 +93,12 @@ func (p *peer) replaceHome(b *backup) {
 	if _, err := os.Stat(filepath.Join(p.home.dir, homefile.VoteLog)); err != nil { // a copy with that file is an operator's mistake, and has no mark
 		w.must(os.WriteFile(filepath.Join(p.home.dir, homefile.Restored), nil, 0o644))
 	}
+	p.fillLedger(b)
+}
+
+// fillLedger puts the blocks of a backup into the empty ledger of a stopped peer.
+func (p *peer) fillLedger(b *backup) {
+	w := p.w
 	l, err := ledger.Open(ledger.Config{Genesis: w.genesis, Memory: p.home.ledger})
 	w.must(err)
 	if b.before != nil {

@@ -20,6 +20,8 @@
 //   - Each application gets each block once, and has the state and the results that follow from the chain (app_test.go).
 //   - With snapshots that holds although all peers prune and applications lose their state. In the end the orderers certify a new
 //     snapshot, and each peer proves a result (snapshots_test.go).
+//   - Despite mishaps with the state (mishaps_test.go), and with operators who do whatever a status advises (advice_test.go), the right
+//     state can always be rebuilt (copies_test.go), and in the end all replicas have it.
 package life
 
 import (
@@ -44,6 +46,7 @@ type setup struct {
 	Guest           bool     // see guestKey
 	Apps            bool     // each peer has an application
 	SnapshotSeconds int      // snapshot_interval; zero: the applications have no snapshots
+	Mishaps         bool     // see mishaps_test.go
 	Coded           bool     // blocks are erasure-coded
 	Neighbours      int      // how many each peer selects, if the network is no full mesh
 	Lifetime        uint64   // max_lifetime of the genesis
@@ -72,7 +75,14 @@ func TestLargeLives(t *testing.T) {
 		t.Setenv("TMPDIR", "/dev/shm") // syncs to a disk would take most of the time
 	}
 	counts := explore.Generator[setup, step]{
-		Seeds:  []uint64{6, 8, 9, 12, 13, 31, 61, 689}, // the last life ends with a wiped orderer, which always needs a marker
+		Seeds: []uint64{
+			6, 8, 9, 12, 13, 31, 61,
+			689, // ends with a wiped orderer, which always needs a marker
+			130, // the only state is put back after a failed restore
+			760, // two peers join while the only orderer is wrong
+			404, // the only replica returns late and empty, and no snapshot is certified
+			464, // the only orderer's disk stays tight
+		},
 		Make:   generate,
 		MaxCPU: 2 * time.Minute, // the longest lives take half a minute
 		Run: func(t *testing.T, c explore.Case[setup, step]) {
@@ -98,6 +108,11 @@ func TestLargeLives(t *testing.T) {
 	if explore.Fixed() && !t.Failed() && (counts["restores"] == 0 || counts["proofs"] == 0) {
 		t.Error("the lives lack restored snapshots, or proofs of results")
 	}
+	for _, name := range []string{"failed restores", "states put back", divergeAction, returnAction, tightDiskAction} {
+		if explore.Fixed() && !t.Failed() && counts[name] == 0 {
+			t.Errorf("the lives lack the mishap %q", name)
+		}
+	}
 }
 
 // live runs a life.
@@ -108,6 +123,7 @@ func live(t *testing.T, c explore.Case[setup, step]) {
 		w.fail("an orderer with a new key needs a marker", "the last one was %d s late", c.Setup.LateSeconds)
 	}
 	w.isUp.Store(true)
+	w.beginArchive()
 	for _, s := range c.Steps {
 		w.logf("step %+v", s)
 		if actionNamed(t, s.Action).run(w, s) {
@@ -129,6 +145,10 @@ func live(t *testing.T, c explore.Case[setup, step]) {
 // generate returns the life of a seed. Each life uses a random subset of the actions, and most steps concern one peer: some defects need
 // several steps of a few kinds, and other kinds would undo them (Groce et al., "Swarm Testing", 2012).
 func generate(seed uint64) (setup, []step) {
+	if hasMishaps(seed) {
+		return generateMishaps(seed)
+	}
+
 	rng := rand.New(rand.NewPCG(seed, 0))
 	s := generateSetup(rng)
 	var names []string

@@ -22,6 +22,12 @@ var accusations = []string{
 	"other peers report another state of the application", "a replayed block gives another hash than before",
 }
 
+// signsOfDivergence are the lines for which a wrongly executed block is a reason.
+var signsOfDivergence = []string{
+	"other peers report another state of the application", "a replayed block gives another hash than before",
+	"the application has diverged from most other peers", "the application has diverged from the orderers",
+}
+
 // awaitsRenewal matches the reasons of an orderer that has begun without a state, before and after a restart.
 var awaitsRenewal = regexp.MustCompile(`its state is missing|it does not belong to the orderers' group yet|it does not know what it has voted`)
 
@@ -56,6 +62,7 @@ func (l *logChecker) Handle(_ context.Context, r slog.Record) error {
 	case strings.HasPrefix(r.Message, "orderer signs nothing") && l.peer.hasForgot.Load():
 	case r.Message == "orderer signs nothing" && awaitsRenewal.MatchString(line.String()) && l.peer.mayHaveJoinedEarly():
 	case r.Message == "an orderer has voted for two blocks in one round" && l.peer.w.expectsEquivocation(line.String()):
+	case slices.Contains(signsOfDivergence, r.Message) && l.peer.w.faultyBlock.Load() > 0:
 	case r.Level >= slog.LevelError || slices.Contains(accusations, r.Message):
 		l.peer.w.fail("a peer logs: "+withoutDetails(r.Message), "%s", &line)
 	}

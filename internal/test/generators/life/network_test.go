@@ -14,6 +14,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/home/witness"
+	"grapevine/internal/hooks/ledgerhook"
 	"grapevine/internal/test/generators/explore"
 	"grapevine/internal/test/simlinks"
 	"grapevine/ledger"
@@ -35,6 +36,13 @@ type network struct {
 	clients *clients
 	isUp    atomic.Bool // all peers have been ready once
 
+	// These are for lives with mishaps.
+	unreadable   unreadable
+	rooms        sync.Map      // the bytes that snapshots may take, by the directory of a home with a tight disk
+	archives     []span        // the blocks that the operators have exported
+	faultyBlock  atomic.Uint64 // the height that an orderer executes wrongly; zero: none
+	misjudgement string        // a status that has called a right replica diverged
+
 	mu    sync.Mutex
 	all   []*peer // guarded by mu
 	hosts []*peer // guarded by mu; by host number, from 1 on; also former addresses
@@ -43,6 +51,7 @@ type network struct {
 func newNetwork(t *testing.T, seed uint64, s setup) *network {
 	w := &network{t: t, seed: seed, setup: s, genesis: newGenesis(t, s), began: time.Now()}
 	w.history.init(w)
+	ledgerhook.DiskSpace = w.diskSpace
 	w.links = simlinks.New(
 		func(from, to int) time.Duration { return w.peerAt(from).latency + w.peerAt(to).latency },
 		func(from, to net.Addr, _ int) bool {

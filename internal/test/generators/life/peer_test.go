@@ -41,9 +41,14 @@ type peer struct {
 	oldCopyUntil  uint64      // it counts as a faulty orderer until the chain has this height
 	mayEquivocate atomic.Bool // a rollback or --reset-lock has let it vote without the log of its earlier votes
 
-	resetLock bool     // the next start has --reset-lock
-	appTrust  uint64   // --app-trust of the next start
-	vouched   block.ID // --app-snapshot of the next start
+	resetLock        bool     // the next start has --reset-lock
+	appTrust         uint64   // --app-trust of the next start
+	vouched          block.ID // --app-snapshot of the next start
+	withoutSnapshots bool     // the next start has --snapshot-interval 0
+
+	aside      aside
+	wasWrong   bool // its application has had a wrong state
+	hasAdopted bool // its operator has given it a state, or taken its results
 
 	process     atomic.Pointer[process] // the last one; nil: the peer has never started
 	connectedAt atomic.Int64            // in nanoseconds since 1970; packets are lost before this time
@@ -63,6 +68,11 @@ type process struct {
 	stopped atomic.Bool // the operator has stopped it, or is doing so
 
 	isStranded atomic.Bool // it has logged that no peer has its next block
+
+	appTrust           uint64    // its --app-trust, until it is ready
+	isWithoutSnapshots bool      // it has --snapshot-interval 0
+	troubledSince      time.Time // when its operator first saw that it is not ready; zero: it is
+	lastRemedy         time.Time
 
 	height   uint64    // at the last check of its progress
 	advanced time.Time // when it last had a new block, or had no reason to get one
@@ -111,9 +121,15 @@ func (p *peer) config(proc *process) node.Config {
 	if p.app != nil {
 		cfg.App, cfg.AppTrust = p.app.App, p.appTrust
 	}
-	if w.setup.SnapshotSeconds > 0 {
+	if p.app != nil && w.setup.SnapshotSeconds > 0 {
 		cfg.App, cfg.SnapshotInterval = p.app, w.setup.snapshotInterval()
 		cfg.AppSnapshot = p.vouched
+	}
+	if p.app != nil && w.setup.Mishaps {
+		cfg.App = fallibleApp{p.app, &w.unreadable}
+	}
+	if p.withoutSnapshots {
+		cfg.SnapshotInterval = 0
 	}
 	if timeouts := w.setup.TimeoutMillis; len(timeouts) > 0 {
 		cfg.Cutter.Timeout = time.Duration(variant(p.number, timeouts...)) * time.Millisecond
@@ -151,8 +167,10 @@ func (p *peer) start() {
 	if proc.node, err = node.New(p.config(proc)); err != nil {
 		w.fail("a peer does not start: "+withoutDetails(err.Error()), "%v: %v", p, err)
 	}
+	proc.appTrust = p.appTrust
 	p.starts, p.resetLock, p.appTrust = p.starts+1, false, 0
 	p.vouched = block.ID{}
+	proc.isWithoutSnapshots, p.withoutSnapshots = p.withoutSnapshots, false
 	p.process.Store(proc)
 	hooks := intercept.Hooks{
 		Prover: func(prove intercept.Prove) { proc.prove = prove },
@@ -183,6 +201,13 @@ func (p *peer) stop() {
 	proc := p.process.Load()
 	proc.stopped.Store(true)
 	p.w.must(proc.run.Stop())
+}
+
+// whileStopped restarts the peer, and calls do in between.
+func (p *peer) whileStopped(do func()) {
+	p.stop()
+	do()
+	p.start()
 }
 
 // kill stops the peer without a word to others. For them that is a crash. Crashes within writes are left to the tests of each store.

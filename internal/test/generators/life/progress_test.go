@@ -26,6 +26,7 @@ func (w *network) waitFor(most time.Duration, holds func() bool) bool {
 			return false
 		}
 		time.Sleep(min(poll, time.Until(end)))
+		w.checkCopies()
 	}
 	return true
 }
@@ -85,6 +86,7 @@ func (w *network) probeAt(p *peer) bool {
 
 // settle brings all peers back, and checks that the network then does all that it owes.
 func (w *network) settle() {
+	w.endMishaps()
 	defer w.clients.paused.Store(w.clients.paused.Swap(true))
 	for _, p := range w.peers() {
 		if !p.isConnected() {
@@ -120,6 +122,13 @@ func (w *network) converge() {
 
 // applyRemedies does what the manual advises for peers that report that they need their operator. All peers have to run.
 func (w *network) applyRemedies() {
+	if w.setup.Mishaps {
+		for _, p := range w.replicas() {
+			p.followAdvice()
+		}
+		return
+	}
+
 	lastStart := slices.MaxFunc(w.peers(), func(a, b *peer) int { return a.reachableSince().Compare(b.reachableSince()) }).reachableSince()
 	for _, p := range w.admitted() {
 		p.applyAppRemedy()

@@ -166,7 +166,7 @@ func (w *network) prove(p *peer, height uint64) error {
 
 // checkCertificates checks that the network, which has settled, certifies a new snapshot, and that all peers can prove a new result.
 func (w *network) checkCertificates() {
-	if w.setup.SnapshotSeconds == 0 {
+	if !w.setup.certifies() {
 		return
 	}
 	defer w.clients.paused.Store(w.clients.paused.Swap(true))
@@ -177,7 +177,7 @@ func (w *network) checkCertificates() {
 
 	height := w.anchor().height()
 	_, first := w.history.outcomeAt(height)
-	for _, p := range w.admitted() {
+	for _, p := range w.replicas() {
 		var err error
 		isProved := func() bool { err = w.prove(p, height); return err == nil }
 		if first != nil && first.Kind == block.KindPayload && !w.waitFor(patience, isProved) {

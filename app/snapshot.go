@@ -21,7 +21,8 @@ type Snapshotter interface {
 	// state must make it durable before it returns. No other call overlaps Restore, and it has no time limit.
 	//
 	// After an error the node tries other snapshots. It then replays the chain, if it has the blocks and the empty state writes the
-	// same bytes as before. A pruned node cannot replay, so a new version of the program must read its predecessor's format.
+	// same bytes as before, less than 4 MiB. A pruned node cannot replay, so a new version of the program must read its
+	// predecessor's format.
 	Restore(ctx context.Context, r io.Reader) error
 }
 

@@ -91,7 +91,7 @@ func (b *backup) findLastResults() savedResults {
 // copyFromHome saves the verdicts, and the records up to a height. The verdicts come first, since a peer ends one only after it has
 // replaced the wrong records.
 func (u *resultsUpdate) copyFromHome(ctx context.Context, height uint64) error {
-	for _, name := range verdictFiles {
+	for _, name := range homefile.Verdicts {
 		if err := u.copyVerdict(name); err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (u *resultsUpdate) keep(name string) (*results.Segment, error) {
 // keepAll keeps the last backup's results in place of the home's, since they may be the only copy. The home's verdicts stay.
 func (u *resultsUpdate) keepAll() error {
 	for _, name := range u.next.names() {
-		if !slices.Contains(verdictFiles, name) {
+		if !slices.Contains(homefile.Verdicts, name) {
 			delete(u.next.sums, name)
 		}
 	}

@@ -20,14 +20,11 @@ import (
 	"grapevine/internal/text/errkind"
 )
 
-// verdictFiles are the files in a home's results that put these, or the application's state, in doubt. Without them, a restored
-// peer would serve wrong results, and refuse the replay that corrects them.
-var verdictFiles = []string{"contradicted", "diverged", "refused"}
-
-// isResultsPart reports whether a backup has such a file of a home's results. The index files follow from the segments.
+// isResultsPart reports whether a backup has such a file of a home's results. The index files follow from the segments. Without
+// the verdicts, a restored peer would serve wrong results, and refuse the replay that corrects them.
 func isResultsPart(name string) bool {
 	_, isSegment := results.SegmentHeight(name)
-	return isSegment || slices.Contains(verdictFiles, name)
+	return isSegment || slices.Contains(homefile.Verdicts, name)
 }
 
 // savedResults are the application's results in a backup. They lie beside home.tar, in which earlier releases would refuse them.
@@ -66,7 +63,7 @@ func (s savedResults) read(name string) ([]byte, *results.Segment, error) {
 		return nil, nil, err
 	case checksum(content) != s.sums[name]:
 		return nil, nil, errkind.Invalidf("%s is damaged, since it does not match its checksum", path)
-	case slices.Contains(verdictFiles, name):
+	case slices.Contains(homefile.Verdicts, name):
 		return content, nil, nil
 	}
 

@@ -8,24 +8,21 @@ import (
 	"grapevine/internal/text/errkind"
 )
 
-// parts has the entries of a home that belong to each part.
-var parts = map[string][]string{
-	"results":   {homefile.Results},
-	"snapshots": {homefile.Snapshots, homefile.Restoring},
-	"verdict": {
-		path.Join(homefile.Results, homefile.Diverged),
-		path.Join(homefile.Results, homefile.Contradicted),
-		path.Join(homefile.Results, homefile.Refused),
-	},
-}
-
-// entriesOf returns the entries of a part, or nil if there is no such part.
-func entriesOf(part string) []string {
+// entriesOf returns the entries of a home that belong to a part, or nil if there is no such part.
+func entriesOf(part string) (entries []string) {
 	part = strings.TrimSuffix(part, "/")
-	if isOneSnapshot := path.Dir(part) == homefile.Snapshots && part == path.Clean(part); isOneSnapshot {
-		return []string{part}
+	isOneSnapshot := path.Dir(part) == homefile.Snapshots && part == path.Clean(part)
+	switch {
+	case part == homefile.Results, isOneSnapshot:
+		entries = []string{part}
+	case part == homefile.Snapshots:
+		entries = []string{part, homefile.Restoring}
+	case part == "verdict":
+		for _, name := range homefile.Verdicts {
+			entries = append(entries, path.Join(homefile.Results, name))
+		}
 	}
-	return parts[part]
+	return entries
 }
 
 // IsPart reports whether Reset knows a part.
@@ -43,7 +40,7 @@ func Reset(dir string, names ...string) ([]Move, error) {
 
 	return whileStopped(dir, func(h *home) error {
 		for _, entry := range entries {
-			if err := h.setAside(entry); err != nil {
+			if err := h.setDirAside(entry); err != nil {
 				return err
 			}
 		}

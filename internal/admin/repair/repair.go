@@ -143,29 +143,31 @@ func (h *home) setAside(name string) error {
 	return err
 }
 
-// setLedgerAside renames the ledger. If it is a link or a mount point, both the old and the next ledger stay on its volume.
-func (h *home) setLedgerAside() error {
-	if _, err := os.Readlink(h.path(homefile.Ledger)); err == nil {
-		return h.emptyLedgerVolume()
+func (h *home) setLedgerAside() error { return h.setDirAside(homefile.Ledger) }
+
+// setDirAside is setAside for what may be a link or a mount point. Both the old and the next files then stay on its volume.
+func (h *home) setDirAside(dir string) error {
+	if _, err := os.Readlink(h.path(dir)); err == nil {
+		return h.emptyVolume(dir)
 	}
 
-	err := h.setAside(homefile.Ledger)
+	err := h.setAside(dir)
 	if errors.Is(err, syscall.EBUSY) {
-		return h.emptyLedgerVolume()
+		return h.emptyVolume(dir)
 	}
 	return err
 }
 
-// emptyLedgerVolume moves the ledger's files into a subdirectory. That gets its number last, so that a second run after
+// emptyVolume moves a directory's files into a subdirectory. That gets its number last, so that a second run after
 // an interruption brings all files together.
-func (h *home) emptyLedgerVolume() error {
-	volume := h.path(homefile.Ledger)
+func (h *home) emptyVolume(dir string) error {
+	volume := h.path(dir)
 	entries, err := os.ReadDir(volume)
 	if err != nil {
 		return err
 	}
 
-	partial := filepath.Join(volume, homefile.Ledger+oldInfix+"partial")
+	partial := filepath.Join(volume, dir+oldInfix+"partial")
 	if err := durable.MkdirAll(partial, 0o700); err != nil {
 		return err
 	}
@@ -180,7 +182,7 @@ func (h *home) emptyLedgerVolume() error {
 		}
 	}
 
-	old := unusedPath(volume, homefile.Ledger)
+	old := unusedPath(volume, dir)
 	if err := durable.Rename(partial, old); err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func (r *Runner) markAttempt(ctx context.Context, old app.State, next *certifica
 	if earlier := r.readMarker(); earlier != nil {
 		maps.Copy(whole, earlier.Whole)
 	} else if old.Height == 0 {
-		whole[0] = r.fingerprint(ctx)
+		whole[0] = r.fingerprint(ctx, old)
 	}
 	return r.writeMarker(ctx, &marker{whole})
 }
@@ -95,21 +95,25 @@ func (r *Runner) removeMarker() error {
 // removeMarkerIfEmpty removes the marker if the failed attempts have left nothing, so that blocks can be replayed onto the state.
 func (r *Runner) removeMarkerIfEmpty(ctx context.Context, state app.State) error {
 	m := r.readMarker()
-	isEmpty := m != nil && state.Height == 0 && m.Whole[0] != "" && m.Whole[0] == r.fingerprint(ctx)
+	isEmpty := m != nil && state.Height == 0 && m.Whole[0] != "" && m.Whole[0] == r.fingerprint(ctx, state)
 	if !isEmpty {
 		return nil
 	}
 	return r.removeMarker()
 }
 
-// fingerprint identifies the bytes of a snapshot of the application's present state. It returns "" if the application makes none.
-func (r *Runner) fingerprint(ctx context.Context) string {
+// fingerprint identifies the bytes of a snapshot of the application's present state. It returns "" if the application makes none, and
+// for an empty state that fills a chunk, which would delay every join.
+func (r *Runner) fingerprint(ctx context.Context, state app.State) string {
 	if r.support() != transfer.OnRequest {
 		return ""
 	}
 
 	var chunks []certificate.Chunk
 	add := func(chunk []byte) error {
+		if state.Height == 0 && len(chunk) == transfer.ChunkSize {
+			return errors.New("the peer needs no more of this snapshot")
+		}
 		chunks = append(chunks, certificate.ChunkOf(chunk))
 		return ctx.Err()
 	}
@@ -145,7 +149,7 @@ func (r *Runner) checkOverwritable(ctx context.Context, m *marker, state app.Sta
 		return nil
 	}
 
-	if whole := m.Whole[state.Height]; whole != "" && r.fingerprint(ctx) != whole {
+	if whole := m.Whole[state.Height]; whole != "" && r.fingerprint(ctx, state) != whole {
 		return nil
 	}
 	return errors.Join(errMayBePartial(state.Height), r.markUndecidable(ctx, state.Height))

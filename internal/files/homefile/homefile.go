@@ -57,6 +57,9 @@ const (
 	Refused      = "refused"
 )
 
+// Verdicts lists those files.
+var Verdicts = []string{Contradicted, Diverged, Refused}
+
 // SegmentSuffix ends the names of the files in the directory Journal.
 const SegmentSuffix = ".journal"
 

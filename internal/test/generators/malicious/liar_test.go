@@ -102,7 +102,8 @@ func (l *liar) alter(asked exchange.Request, r *reply) {
 	faults := slices.DeleteFunc(slices.Clone(stateFaults), func(f stateFault) bool {
 		return f.kind != asked.Kind || !slices.Contains(l.faults, f.name)
 	})
-	if len(faults) > 0 && r.Refusal == 0 {
+	hasContent := r.Refusal == 0 || r.Outcome != nil // a plain member's outcome comes with a refusal
+	if len(faults) > 0 && hasContent {
 		fault := oneOf(r.rng, faults...)
 		explore.Count(fault.name, 1)
 		fault.alter(r)

@@ -60,6 +60,7 @@ var stateFaults = []stateFault{
 	{"a refusing signer", exchange.KindOutcome, (*reply).withdraw},
 	{"a lying signer", exchange.KindOutcome, func(r *reply) { r.signAnother(1) }},
 	{"an equivocating signer", exchange.KindOutcome, func(r *reply) { r.signAnother(byte(r.rng.IntN(4))) }},
+	{"an unsigned outcome", exchange.KindOutcome, func(r *reply) { r.Refusal = exchange.NotOrderer }},
 	{"garbled outcomes", exchange.KindOutcome, (*reply).garble},
 }
 

@@ -30,7 +30,7 @@ type cookie struct{ token, path string }
 
 // writeCookie writes a new cookie file into a directory, for an API at an address.
 func writeCookie(dir, addr string) (cookie, error) {
-	path, err := filepath.Abs(filepath.Join(dir, cookieFile))
+	path, err := diskwatch.Abs(filepath.Join(dir, cookieFile))
 	if err != nil {
 		return cookie{}, err
 	}

@@ -133,7 +133,7 @@ func (s Steps) MkdirAll(dir string, mode fs.FileMode) error {
 	if err := diskwatch.Check(dir); err != nil {
 		return err
 	}
-	dir, err := filepath.Abs(dir)
+	dir, err := diskwatch.Abs(dir)
 	if err != nil {
 		return err
 	}

@@ -158,7 +158,7 @@ func (j *journal) write(b *batch) (*segment, error) {
 	if err := j.steps.Do("sync appended", j.file.Sync); err != nil {
 		return nil, fmt.Errorf("syncing %s: %w", j.path(s.number), withoutPath(err))
 	}
-	if err := diskwatch.Check(j.dir); err != nil { // a deleted file takes writes, but no start would find them
+	if err := diskwatch.CheckOpen(j.file, j.path(s.number)); err != nil {
 		return nil, err
 	}
 	b.buf = nil

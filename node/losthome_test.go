@@ -139,3 +139,35 @@ func TestRestoreInPlaceNoticesAPeerWhoseLedgerWasMoved(t *testing.T) {
 	_, err := repair.MarkRestored(cfg.Dir, cfg.Genesis.ID())
 	testkit.NoError(t, err)
 }
+
+// A journal on a volume of its own can only be emptied.
+func TestNodeWithAnEmptiedJournalAcknowledgesNothing(t *testing.T) {
+	n, cfg := openOnlyPeer(t)
+	ended := make(chan error, 1)
+	go func() { ended <- n.Run(t.Context()) }()
+	testkit.WaitNoError(t, "the node is ready", n.Ready)
+
+	dir := filepath.Join(cfg.Dir, homefile.Journal)
+	for _, entry := range testkit.Must(os.ReadDir(dir)) {
+		testkit.NoError(t, os.Remove(filepath.Join(dir, entry.Name())))
+	}
+	if _, err := n.Submit(t.Context(), []*block.Tx{n.NewTx(cfg.Key, []byte("payload"))}); err == nil {
+		t.Fatal("the node has acknowledged a transaction")
+	}
+	if err := <-ended; !errors.Is(err, diskwatch.ErrLost) {
+		t.Errorf("the node has ended with %v", err)
+	}
+}
+
+func TestRelativeHomeDoesNotDependOnALinkToTheWorkingDirectory(t *testing.T) {
+	first, cfg := openOnlyPeer(t)
+	testkit.NoError(t, first.Close())
+	release, link := filepath.Join(cfg.Dir, "..", "release"), filepath.Join(t.TempDir(), "current")
+	testkit.NoError(t, errors.Join(os.Mkdir(release, 0o755), os.Symlink(release, link)))
+	t.Chdir(link)
+
+	cfg.Dir = filepath.Join("..", "another")
+	n, err := node.New(cfg)
+	testkit.NoError(t, err)
+	testkit.NoError(t, errors.Join(os.Remove(link), diskwatch.Check(cfg.Dir), n.Close()))
+}

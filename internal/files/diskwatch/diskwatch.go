@@ -97,7 +97,7 @@ func (w *Watch) covers(path string) bool {
 // Start begins to watch a directory. It logs when the disk stops answering, and when it answers again. Unless probe is nil, the watch calls it
 // at intervals, so that it also notices the failure of an idle disk. The caller must call Close.
 func Start(dir string, probe func(), log *slog.Logger) *Watch {
-	absolute, _ := filepath.Abs(dir) // without a working directory, dir cannot be opened either
+	absolute, _ := Abs(dir) // without a working directory, dir cannot be opened either
 	w := &Watch{dir: dir, absolute: absolute, log: log, stop: make(chan struct{}), stopped: make(chan struct{})}
 	mu.Lock()
 	defer mu.Unlock()

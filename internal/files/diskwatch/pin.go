@@ -54,7 +54,9 @@ func (p pin) isLost() bool {
 }
 
 // Check returns an error if a pinned path is lost. The error is final, since writes have been refused. A nil Watch has no error.
-func (w *Watch) Check() error {
+func (w *Watch) Check() error { return w.check() }
+
+func (w *Watch) check(more ...pin) error {
 	if w == nil {
 		return nil
 	}
@@ -63,7 +65,7 @@ func (w *Watch) Check() error {
 	}
 
 	mu.Lock()
-	pins := w.pins
+	pins := slices.Concat(w.pins, more)
 	mu.Unlock()
 
 	defer add(w.dir)() // a lookup can hang as a write does
@@ -80,7 +82,9 @@ func (w *Watch) Check() error {
 
 // Check returns an error if a path is below a watched directory that is lost, and so may belong to another node by now. A path does
 // not tell who writes to it, so the whole process is refused until that watch is closed.
-func Check(path string) error {
+func Check(path string) error { return check(path) }
+
+func check(path string, more ...pin) error {
 	mu.Lock()
 	all := slices.Clone(watches)
 	mu.Unlock()
@@ -89,9 +93,27 @@ func Check(path string) error {
 		if !w.covers(path) {
 			continue
 		}
-		if err := w.Check(); err != nil {
+		if err := w.check(more...); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Abs is like filepath.Abs, but resolves a relative path as the system does. filepath.Abs begins at $PWD, which may contain symbolic links.
+func Abs(path string) (string, error) {
+	if filepath.IsAbs(path) {
+		return filepath.Clean(path), nil
+	}
+	dir, err := syscall.Getwd()
+	return filepath.Join(dir, path), err
+}
+
+// CheckOpen is Check for a file that was opened at a path. A deleted file takes writes, but no start would find them.
+func CheckOpen(file *os.File, path string) error {
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	return check(path, pin{path: path, info: info})
 }

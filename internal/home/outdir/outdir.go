@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"grapevine/durable"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/text/errkind"
 )
@@ -132,7 +133,7 @@ func removeIfExists(path string) error {
 
 // CheckOutsideHomes returns an error if a directory, which need not exist, is the home of a peer or lies in one.
 func CheckOutsideHomes(path string) error {
-	dir, err := filepath.Abs(path)
+	dir, err := diskwatch.Abs(path)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 )
 
@@ -63,7 +64,7 @@ func (o Owner) MayReach(path, home string) bool {
 
 // resolve returns an absolute path without links.
 func resolve(path string) (string, error) {
-	path, err := filepath.Abs(path)
+	path, err := diskwatch.Abs(path)
 	if err != nil {
 		return "", err
 	}

@@ -63,7 +63,7 @@ func WALMemTableSize(dir string) (size int64) {
 // FillCopy puts a copy of each file in a store's directory, or a link to it, into copyDir. If the store was closed cleanly, Badger will write
 // to none of its logs.
 func FillCopy(dir, copyDir string, closed bool) error {
-	dir, err := filepath.Abs(dir)
+	dir, err := diskwatch.Abs(dir)
 	if err != nil {
 		return err
 	}

@@ -39,6 +39,7 @@ Before you delete blocks that no other peer has, write them to files with peer l
 		if err != nil {
 			return cli.Usage(err)
 		}
+		at.needsHome = at.prefersHome() // the command deletes that home's files, and never another peer's
 		client, err := at.dial()
 		if err != nil {
 			return err

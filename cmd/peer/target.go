@@ -19,7 +19,7 @@ type target struct {
 	dir         *string // directory of a testnet
 	credentials *credentials
 	peer        int  // number of a peer of this testnet
-	needsHome   bool // the command has found the peer of GRAPEVINE_HOME, and must not move to another
+	needsHome   bool // the command must use the peer of GRAPEVINE_HOME, and no other
 }
 
 // targetFlags adds the flags that select a node: --api, --home, or --dir and --peer.

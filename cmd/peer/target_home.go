@@ -14,6 +14,7 @@ import (
 	"grapevine/genesis"
 	homes "grapevine/home"
 	"grapevine/internal/client/apiconn"
+	"grapevine/internal/files/homelock"
 	"grapevine/internal/text/errkind"
 )
 
@@ -45,6 +46,10 @@ func (t *target) dialHomeOrDefault() (*api.Client, error) {
 // mayRun reports whether a home's peer may be running although dialHome has failed, as when it hangs or refuses the
 // credentials. A peer that stops deletes its address from the home, unless it is killed.
 func mayRun(home string, dialErr error) bool {
+	if homelock.IsHeld(home) { // also if it has no API, or is starting
+		return true
+	}
+
 	isNoHome := errors.Is(dialErr, fs.ErrNotExist) || errors.Is(dialErr, fs.ErrPermission)
 	hasLeftAddress := errors.Is(dialErr, syscall.ECONNREFUSED) || errors.Is(dialErr, errOtherPeer)
 	return apiconn.AddressOf(home) != "" && !isNoHome && !hasLeftAddress

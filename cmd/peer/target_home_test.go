@@ -12,6 +12,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/files/homelock"
 	"grapevine/internal/test/testkit"
 )
 
@@ -87,6 +88,20 @@ func TestHomeVariableSelectsOnlyARunningPeer(t *testing.T) {
 	if _, err := longRunning.dial(); err == nil {
 		t.Error("a command has moved to another peer")
 	}
+
+	prune := ledgerPruneCommand()
+	prune.SetContext(t.Context())
+	testkit.NoError(t, prune.Flag("api").Value.Set(other.api)) // as its default
+	if err := prune.RunE(prune, []string{"1000"}); cli.ExitCode(err) != cli.ExitUnreachable {
+		t.Errorf("pruning a stopped peer gives %v", err)
+	}
+
+	release := testkit.Must(homelock.Hold(n.home))
+	withoutAPI, _ := targetWithHomeVariable(t, n.home, other.api)
+	if _, err := withoutAPI.dial(); err == nil {
+		t.Error("another peer replaces one that runs without an API")
+	}
+	testkit.NoError(t, release())
 
 	for _, lastAddr := range []string{addr, other.api} { // of a killed peer
 		clitest.Write(t, "token\n"+lastAddr+"\n", n.home, homefile.Cookie)

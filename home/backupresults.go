@@ -53,6 +53,8 @@ func (b *backup) addResults(ctx context.Context, m *manifest) error {
 		err = u.keepAll()
 	case u.oldest == nil:
 		err = u.keepAll()
+	case u.hasBegunAnew():
+		err = u.setLastAside(ctx)
 	default:
 		err = u.keepPruned(m.First)
 	}
@@ -170,14 +172,26 @@ func (u *resultsUpdate) keepAll() error {
 	return nil
 }
 
-// keepPruned keeps the segments that the peer has pruned, from the backup's first block on. If the peer has discarded its results
-// instead, they may have been wrong, and a restore must not bring them back.
-func (u *resultsUpdate) keepPruned(firstBlock uint64) error {
-	if u.hasBegunAnew() {
-		u.warnings = append(u.warnings, filepath.Join(u.home, homefile.Results)+" has begun anew, so the backup no longer has the earlier results")
-		return nil
+// setLastAside copies the last backup's results to a directory of their own, in the form that a home has. The peer has discarded or
+// lost them. So they may be wrong, and a restore must not bring them back, but they may also be the only copy.
+func (u *resultsUpdate) setLastAside(ctx context.Context) error {
+	aside := homefile.AsidePath(filepath.Split(u.last.dir))
+	for name, sum := range u.last.sums {
+		one := savedResults{u.last.dir, u.last.network, map[string]string{name: sum}}
+		err := one.each(ctx, func(name string, content []byte) error {
+			return writeResultsFile(u.out, filepath.Join(aside, name), content)
+		})
+		if err != nil && !errors.Is(err, ErrInvalid) { // a damaged file is no reason to lose the others
+			return err
+		}
 	}
 
+	u.warnings = append(u.warnings, filepath.Join(u.home, homefile.Results)+" has begun anew, so the earlier results are set aside in "+aside)
+	return nil
+}
+
+// keepPruned keeps the segments that the peer has pruned, from the backup's first block on.
+func (u *resultsUpdate) keepPruned(firstBlock uint64) error {
 	for _, name := range u.last.names() {
 		first, isSegment := results.SegmentHeight(name)
 		if !isSegment || first >= u.oldest.First {

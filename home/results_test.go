@@ -91,7 +91,7 @@ func TestBackupHasTheResultsOfItsBlocks(t *testing.T) {
 
 func TestWrongResultsAreRestoredOnlyWithTheirVerdicts(t *testing.T) {
 	p := newResultsPeer(t)
-	for _, name := range verdictFiles {
+	for _, name := range homefile.Verdicts {
 		must(t, os.WriteFile(filepath.Join(p.dir, name), []byte("2\n"), 0o644))
 	}
 	p.update("")
@@ -99,11 +99,18 @@ func TestWrongResultsAreRestoredOnlyWithTheirVerdicts(t *testing.T) {
 
 	p.execute("b", 2, 5, 6)
 	must(t, p.store.Prune(5))
-	for _, name := range verdictFiles {
+	for _, name := range homefile.Verdicts {
 		must(t, os.Remove(filepath.Join(p.dir, name)))
 	}
 	p.update("has begun anew")
+	p.update("")
 	p.wantRestored("5b 6b")
+
+	var kept string
+	must(t, results.Verify(filepath.Join(p.backup, "results.old-1"), p.cfg.Genesis.ID(), func(r *results.Record) { kept += string(r.Hash) }))
+	if kept != "aaaa" {
+		t.Errorf("the results that are set aside have the hashes %q", kept)
+	}
 }
 
 func TestDamagedResultsNeverReplaceGoodOnes(t *testing.T) {

@@ -24,9 +24,6 @@ import (
 	"grapevine/ordering"
 )
 
-// oldInfix and a number follow the name of a file that was set aside.
-const oldInfix = ".old-"
-
 // Move has the paths of a file or directory that was set aside.
 type Move struct {
 	From string `json:"from"`
@@ -132,7 +129,7 @@ func (h *home) hasFalseLock(network block.ID) (bool, error) {
 
 // setAside renames an entry of the home, if it exists.
 func (h *home) setAside(name string) error {
-	move := Move{From: h.path(name), To: unusedPath(h.dir, name)}
+	move := Move{From: h.path(name), To: homefile.AsidePath(h.dir, name)}
 	err := durable.Rename(move.From, move.To)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -167,13 +164,13 @@ func (h *home) emptyVolume(dir string) error {
 		return err
 	}
 
-	partial := filepath.Join(volume, dir+oldInfix+"partial")
+	partial := filepath.Join(volume, dir+homefile.OldInfix+"partial")
 	if err := durable.MkdirAll(partial, 0o700); err != nil {
 		return err
 	}
 	for _, e := range entries {
 		name := e.Name()
-		isForeign := homefile.IsLitter(name) || strings.HasPrefix(name, ".") || strings.Contains(name, oldInfix)
+		isForeign := homefile.IsLitter(name) || strings.HasPrefix(name, ".") || strings.Contains(name, homefile.OldInfix)
 		if isForeign {
 			continue
 		}
@@ -182,20 +179,10 @@ func (h *home) emptyVolume(dir string) error {
 		}
 	}
 
-	old := unusedPath(volume, dir)
+	old := homefile.AsidePath(volume, dir)
 	if err := durable.Rename(partial, old); err != nil {
 		return err
 	}
 	h.moves = append(h.moves, Move{From: volume, To: old})
 	return nil
-}
-
-// unusedPath returns the path in a directory under which an entry can be set aside.
-func unusedPath(dir, name string) string {
-	for number := 1; ; number++ {
-		path := filepath.Join(dir, fmt.Sprint(name, oldInfix, number))
-		if _, err := os.Lstat(path); err != nil {
-			return path
-		}
-	}
 }

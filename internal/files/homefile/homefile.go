@@ -4,6 +4,7 @@
 package homefile
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -134,4 +135,17 @@ func IsBackup(path string) bool {
 func Exists(home, name string) bool {
 	_, err := os.Stat(filepath.Join(home, name))
 	return err == nil
+}
+
+// OldInfix and a number follow the name of a file that was set aside.
+const OldInfix = ".old-"
+
+// AsidePath returns the path in a directory under which an entry can be set aside.
+func AsidePath(dir, name string) string {
+	for number := 1; ; number++ {
+		path := filepath.Join(dir, fmt.Sprint(name, OldInfix, number))
+		if _, err := os.Lstat(path); err != nil {
+			return path
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"grapevine/block"
 	"grapevine/genesis"
@@ -124,7 +125,10 @@ func parseAnswer[P any](text []byte, name string, decode func([]byte) (*P, error
 type facts map[string]string
 
 // outcomeFields need a result proof. A peer could otherwise pass off any transaction's proof as a block's certificate.
-var outcomeFields = []string{"app_hash", "results_root", "digest", "rules", "signers"}
+var outcomeFields = []string{"app_hash", "results_root", "digest", "rules", "signers", "result.code", "result.data"}
+
+// txFields need a proof with a transaction.
+var txFields = []string{"index", "tx.id", "tx.kind", "tx.sender", "tx.nonce_text", "tx.payload", "result.code", "result.data"}
 
 // check returns an error if a field contradicts the facts. Unknown fields pass, since later releases may add some.
 func (proven facts) check(f field) error {
@@ -138,6 +142,9 @@ func (proven facts) check(f field) error {
 		return nil
 	}
 
+	if _, hasTx := proven["tx.id"]; !hasTx && slices.ContainsFunc(txFields, f.is) {
+		return fmt.Errorf("its field %.40q is about a transaction, and the proof has none", f.name)
+	}
 	if slices.ContainsFunc(outcomeFields, f.is) {
 		return fmt.Errorf("its field %.40q needs a result proof, and it has the proof of a transaction", f.name)
 	}
@@ -145,12 +152,17 @@ func (proven facts) check(f field) error {
 }
 
 func blockFacts(h block.Header) facts {
-	return facts{"genesis_id": h.Genesis.String(), "height": fmt.Sprint(h.Height), "block_id": h.ID().String()}
+	return facts{
+		"genesis_id": h.Genesis.String(), "height": fmt.Sprint(h.Height), "block_id": h.ID().String(),
+		"time": time.Unix(0, h.TimeNano).UTC().Format(time.RFC3339Nano),
+	}
 }
 
 func (proven facts) addTx(t *block.Tx, index uint32) {
 	proven["index"] = fmt.Sprint(index)
 	proven["tx.id"] = t.ID().String()
+	proven["tx.kind"] = fmt.Sprint(uint8(t.Kind))
+	proven["tx.nonce_text"] = fmt.Sprint(t.Nonce)
 	proven["tx.sender"] = t.Sender.String()
 	proven["tx.payload"] = base64.StdEncoding.EncodeToString(t.Payload)
 }

@@ -31,6 +31,7 @@ func TestAnswerMustAgreeWithItsProof(t *testing.T) {
 		`{"height":2,"proof":$TX}`:                                  contradicts,
 		`{"tx":{"payload":"AA=="},"proof":$TX}`:                     contradicts,
 		`{"app_hash":"00","proof":$TX}`:                             "needs a result proof",
+		`{"result":{"code":7},"proof":$TX}`:                         "needs a result proof",
 
 		`{"result_proof":"AA==","RESULT_PROOF":$RESULT}`: "several proofs",
 		`{"proof":"AA==","proof":$TX}`:                   "several proofs",
@@ -41,7 +42,7 @@ func TestAnswerMustAgreeWithItsProof(t *testing.T) {
 		`{"app_hash":"00","note":"$FILE"}`:               "no complete proof",
 		`[{"app_hash":"00"},"$FILE"]`:                    "no complete proof",
 	}
-	for _, name := range strings.Fields(`height block_id app_hash results_root digest rules signers appHash APP_HASH app\u005fhash app_haſh`) {
+	for _, name := range strings.Fields(`height time block_id app_hash results_root digest rules signers appHash APP_HASH app\u005fhash app_haſh`) {
 		for _, value := range []string{`"00"`, `7`, `null`, `[]`, `{}`} {
 			cases[`{"`+name+`":`+value+`,"result_proof":$RESULT}`] = contradicts
 		}

@@ -190,14 +190,15 @@ func (w *catchupWatch) stuck() error {
 
 // awaitsSnapshot returns an error if no peer has the next block, and the ledger may not skip it for want of a snapshot of the state.
 func (w *catchupWatch) awaitsSnapshot() error {
-	lacksBlock := w.driver.CatchupError()
-	if lacksBlock == nil || w.whyStranded == nil {
+	if w.driver.CatchupError() == nil || w.whyStranded == nil {
 		return nil
 	}
-	if why := w.whyStranded(); why != nil {
-		return fmt.Errorf("%w; %w", why, lacksBlock)
+	why := w.whyStranded()
+	if why == nil {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("no peer has the block at height %d any more, and %w; to continue without a snapshot, connect a peer that keeps "+
+		"older blocks (bootstrap), or import an archive (peer ledger import)", w.ledger.Tip().Height+1, why)
 }
 
 // explain appends to an error why this node may be unable to catch up, even if only a minority of neighbours suggests that.

@@ -17,7 +17,7 @@ import (
 // synchronize asks the application for its state, and accepts it if it belongs to this chain.
 func (r *Runner) synchronize(ctx context.Context) error {
 	state, err := r.info(ctx)
-	if err != nil && r.readMarker() != nil { // the Cosmos SDK, for example, does not start with some of its stores restored
+	if err != nil && r.marker.read() != nil { // the Cosmos SDK, for example, does not start with some of its stores restored
 		return fmt.Errorf("%w; its restore from a snapshot is incomplete, so if it cannot start, reset the application by moving its state aside", err)
 	}
 	if err != nil {
@@ -88,7 +88,7 @@ func (r *Runner) connect(ctx context.Context, state app.State) error {
 		return err
 	}
 
-	if err := r.removeMarker(); err != nil {
+	if err := r.marker.remove(); err != nil {
 		return err
 	}
 	r.retain(r.firstNeeded(state))

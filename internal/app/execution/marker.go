@@ -15,6 +15,7 @@ import (
 	"grapevine/app"
 	"grapevine/durable"
 	"grapevine/internal/app/certificate"
+	"grapevine/internal/app/results"
 	"grapevine/internal/app/transfer"
 	"grapevine/internal/files/diskwatch"
 )
@@ -36,10 +37,17 @@ func (m *marker) covers(height uint64) bool {
 	return isListed || height == 0 || m.Whole == nil
 }
 
-// readMarker returns nil if there is no marker. One that cannot be read covers every state.
-func (r *Runner) readMarker() *marker {
-	raw, err := os.ReadFile(r.snapshots.MarkerFile)
-	if r.snapshots.Keeper == nil || errors.Is(err, fs.ErrNotExist) {
+// markerFile keeps the marker, and compares the application's state with it. The loop owns it.
+type markerFile struct {
+	path    string // "": the runner restores nothing
+	app     app.Application
+	results *results.Store
+}
+
+// read returns nil if there is no marker. One that cannot be read covers every state.
+func (f markerFile) read() *marker {
+	raw, err := os.ReadFile(f.path)
+	if f.path == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 
@@ -50,28 +58,28 @@ func (r *Runner) readMarker() *marker {
 	return &m
 }
 
-// markAttempt records that a snapshot is about to replace a state.
-func (r *Runner) markAttempt(ctx context.Context, old app.State, next *certificate.Manifest) error {
+// addAttempt records that a snapshot is about to replace a state.
+func (f markerFile) addAttempt(ctx context.Context, old app.State, next *certificate.Manifest) error {
 	whole := map[uint64]string{old.Height: "", next.State.Height: fingerprintOf(next.Chunks)}
-	if earlier := r.readMarker(); earlier != nil {
+	if earlier := f.read(); earlier != nil {
 		maps.Copy(whole, earlier.Whole)
 	} else if old.Height == 0 {
-		whole[0] = r.fingerprint(ctx, old)
+		whole[0] = f.fingerprint(ctx, old)
 	}
-	return r.writeMarker(ctx, &marker{whole})
+	return f.write(ctx, &marker{whole})
 }
 
-// markUndecidable records that only the operator can tell whether a state at some height is whole.
-func (r *Runner) markUndecidable(ctx context.Context, height uint64) error {
-	m := r.readMarker()
+// setUndecidable records that only the operator can tell whether a state at some height is whole.
+func (f markerFile) setUndecidable(ctx context.Context, height uint64) error {
+	m := f.read()
 	if m == nil || m.Whole[height] == "" {
 		return nil
 	}
 	m.Whole[height] = ""
-	return r.writeMarker(ctx, m)
+	return f.write(ctx, m)
 }
 
-func (r *Runner) writeMarker(ctx context.Context, m *marker) error {
+func (f markerFile) write(ctx context.Context, m *marker) error {
 	raw, err := json.Marshal(m)
 	if err != nil {
 		return err
@@ -79,33 +87,33 @@ func (r *Runner) writeMarker(ctx context.Context, m *marker) error {
 	if err := ctx.Err(); err != nil { // another node may own the directory by now
 		return err
 	}
-	return durable.Replace(r.snapshots.MarkerFile, raw, 0o644)
+	return durable.Replace(f.path, raw, 0o644)
 }
 
-func (r *Runner) removeMarker() error {
-	if r.readMarker() == nil {
+func (f markerFile) remove() error {
+	if f.read() == nil {
 		return nil
 	}
-	if err := diskwatch.Remove(r.snapshots.MarkerFile); err != nil {
+	if err := diskwatch.Remove(f.path); err != nil {
 		return err
 	}
-	return durable.SyncDir(filepath.Dir(r.snapshots.MarkerFile))
+	return durable.SyncDir(filepath.Dir(f.path))
 }
 
-// removeMarkerIfEmpty removes the marker if the failed attempts have left nothing, so that blocks can be replayed onto the state.
-func (r *Runner) removeMarkerIfEmpty(ctx context.Context, state app.State) error {
-	m := r.readMarker()
-	isEmpty := m != nil && state.Height == 0 && m.Whole[0] != "" && m.Whole[0] == r.fingerprint(ctx, state)
+// removeIfEmpty removes the marker if the failed attempts have left nothing, so that blocks can be replayed onto the state.
+func (f markerFile) removeIfEmpty(ctx context.Context, state app.State) error {
+	m := f.read()
+	isEmpty := m != nil && state.Height == 0 && m.Whole[0] != "" && m.Whole[0] == f.fingerprint(ctx, state)
 	if !isEmpty {
 		return nil
 	}
-	return r.removeMarker()
+	return f.remove()
 }
 
 // fingerprint identifies the bytes of a snapshot of the application's present state. It returns "" if the application makes none, and
 // for an empty state that fills a chunk, which would delay every join.
-func (r *Runner) fingerprint(ctx context.Context, state app.State) string {
-	if r.support() != transfer.OnRequest {
+func (f markerFile) fingerprint(ctx context.Context, state app.State) string {
+	if transfer.SupportOf(f.app) != transfer.OnRequest {
 		return ""
 	}
 
@@ -118,7 +126,7 @@ func (r *Runner) fingerprint(ctx context.Context, state app.State) string {
 		return ctx.Err()
 	}
 	err := protect("Snapshot", func() error {
-		view, err := r.cfg.App.(app.Snapshotter).Snapshot(ctx)
+		view, err := f.app.(app.Snapshotter).Snapshot(ctx)
 		if err != nil {
 			return err
 		}
@@ -143,16 +151,16 @@ func fingerprintOf(chunks []certificate.Chunk) string {
 //
 // A state that the operator has put back has the height of the peer's last results. On an idle chain the snapshot has that height
 // too, and only the state's bytes show that it is partial.
-func (r *Runner) checkOverwritable(ctx context.Context, m *marker, state app.State) error {
-	mayBePutBack := m.Whole == nil || state.Height+1 == r.cfg.Store.Next()
+func (f markerFile) checkOverwritable(ctx context.Context, m *marker, state app.State) error {
+	mayBePutBack := m.Whole == nil || state.Height+1 == f.results.Next()
 	if !mayBePutBack {
 		return nil
 	}
 
-	if whole := m.Whole[state.Height]; whole != "" && r.fingerprint(ctx, state) != whole {
+	if whole := m.Whole[state.Height]; whole != "" && f.fingerprint(ctx, state) != whole {
 		return nil
 	}
-	return errors.Join(errMayBePartial(state.Height), r.markUndecidable(ctx, state.Height))
+	return errors.Join(errMayBePartial(state.Height), f.setUndecidable(ctx, state.Height))
 }
 
 // errMayBePartial is the error for a state that the peer may neither use nor overwrite.

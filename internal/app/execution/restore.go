@@ -33,7 +33,7 @@ type restoreRounds struct {
 // restoreIfNeeded replaces the state that Info has reported by a snapshot, if it needs one. It returns the state to continue with.
 // Without a snapshot that is a whole state, which a replay may advance.
 func (r *Runner) restoreIfNeeded(ctx context.Context, state app.State) (app.State, error) {
-	m := r.readMarker()
+	m := r.marker.read()
 	isTrusted := state.Height > 0 && state.Height == r.cfg.Trust
 	mayBePartial := m.covers(state.Height) && !isTrusted
 
@@ -46,7 +46,7 @@ func (r *Runner) restoreIfNeeded(ctx context.Context, state app.State) (app.Stat
 	case !takes:
 		return state, errMayBePartial(state.Height)
 	case state.Height > 0:
-		if err := r.checkOverwritable(ctx, m, state); err != nil {
+		if err := r.marker.checkOverwritable(ctx, m, state); err != nil {
 			return state, err
 		}
 	}
@@ -58,7 +58,7 @@ func (r *Runner) restoreIfNeeded(ctx context.Context, state app.State) (app.Stat
 		}
 	}
 
-	if r.readMarker().covers(state.Height) {
+	if r.marker.read().covers(state.Height) {
 		return state, errIncomplete(r.rounds.err)
 	}
 	return state, nil
@@ -114,7 +114,7 @@ func (r *Runner) continueRound(ctx context.Context, state app.State, mayBePartia
 		}
 		if err != nil {
 			r.rounds.end(err)
-			return state, r.removeMarkerIfEmpty(ctx, state)
+			return state, r.marker.removeIfEmpty(ctx, state)
 		}
 
 		restored, err := r.restore(ctx, state, snapshot)
@@ -158,11 +158,11 @@ func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot,
 	}
 
 	// A program that cannot read a snapshot may also write other bytes for that state.
-	if err := r.markUndecidable(ctx, snapshot.Height()); err != nil {
+	if err := r.marker.setUndecidable(ctx, snapshot.Height()); err != nil {
 		return state, err
 	}
 
-	isLeftByAttempt := state.Height == 0 || r.readMarker().covers(state.Height)
+	isLeftByAttempt := state.Height == 0 || r.marker.read().covers(state.Height)
 	if err != nil || !isLeftByAttempt || !r.takesSnapshot(state) {
 		return state, failure
 	}
@@ -194,14 +194,14 @@ func (r *Runner) restore(ctx context.Context, old app.State, snapshot *snapshots
 	r.reportProgress("it waits for the Write of an earlier snapshot: restart the application unless that returns")
 	r.captures.end()
 
-	wasWhole := r.readMarker() == nil
+	wasWhole := r.marker.read() == nil
 	begun := time.Now()
-	if err := r.markAttempt(ctx, old, snapshot.Manifest); err != nil {
+	if err := r.marker.addAttempt(ctx, old, snapshot.Manifest); err != nil {
 		return app.State{}, err
 	}
 	if err := r.apply(ctx, snapshot); err != nil {
 		if errors.Is(err, transfer.ErrRejected) && wasWhole {
-			err = errors.Join(err, r.removeMarker())
+			err = errors.Join(err, r.marker.remove())
 		}
 		return app.State{}, fmt.Errorf("restoring the snapshot at height %d: %w", snapshot.Height(), err)
 	}
@@ -221,7 +221,7 @@ func (r *Runner) restore(ctx context.Context, old app.State, snapshot *snapshots
 	}
 	r.unreadable.Delete(snapshot.Hash)
 	r.cfg.Logger.Info("state restored", "height", want.Height, "manifest", snapshot.Hash, "took", time.Since(begun).Round(time.Millisecond))
-	return state, r.removeMarker()
+	return state, r.marker.remove()
 }
 
 // apply passes the chunks to the application.

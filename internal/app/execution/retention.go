@@ -81,7 +81,7 @@ func (r *Runner) ReleaseBlocks(ctx context.Context) error {
 	}
 
 	switch {
-	case r.readMarker().covers(state.Height): // a snapshot that has failed replaces nothing
+	case r.marker.read().covers(state.Height): // a snapshot that has failed replaces nothing
 	case state.Height == 0 && r.restoresAfterReset():
 		r.retain(r.snapshots.Keeper.NewestCertified())
 	default:

@@ -80,6 +80,7 @@ type Runner struct {
 	contradicted error     // why the last block was not committed, if its outcome contradicts the stored one
 	refused      refusedBlock
 	captures     captures
+	marker       markerFile
 	rounds       restoreRounds
 	keptAt       uint64 // the height of the record that precedesKeptRecords has last found
 	infoHeight   uint64 // the application's height at the last Info

@@ -59,6 +59,7 @@ type SnapshotConfig struct {
 // UseSnapshots may be called before Run.
 func (r *Runner) UseSnapshots(cfg SnapshotConfig) {
 	r.snapshots = cfg
+	r.marker = markerFile{cfg.MarkerFile, r.cfg.App, r.cfg.Store}
 	if remote, ok := r.cfg.App.(transfer.Remote); ok {
 		remote.DeferInitChain()
 	}

@@ -18,7 +18,7 @@ import (
 
 // specified has the directories of the packages whose constants the specification may name.
 var specified = strings.Fields(`api archive block chain coding genesis home ledger mempool proof
-	app internal/app/certificate internal/app/exchange internal/app/outcomes internal/app/snapshots
+	app internal/app/certificate internal/app/exchange internal/app/execution internal/app/outcomes internal/app/statesync internal/files/homefile internal/app/snapshots
 	dissemination dissemination/arrival dissemination/catchup dissemination/fresh dissemination/message dissemination/observe
 	dissemination/spread dissemination/txs ordering ordering/internal/logfile ordering/raft ordering/wal p2p p2p/membership p2p/wire
 	internal/app/abci internal/ordering/bft internal/ordering/cutting internal/admin/change internal/app/divergence internal/app/backlog

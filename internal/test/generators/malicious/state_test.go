@@ -174,7 +174,9 @@ const floodTime = 2 * time.Second
 func (w *world) runStateStep(s stateStep) {
 	w.logf("%+v", s)
 	w.liar.adopt(s)
-	w.awaitCertificate()
+	if !w.mayVetoSnapshots(s) {
+		w.awaitCertificate()
+	}
 
 	ctx, cancel := context.WithTimeout(w.t.Context(), floodTime)
 	defer cancel()
@@ -187,10 +189,18 @@ func (w *world) runStateStep(s stateStep) {
 	}
 
 	w.checkProofs()
-	w.checkRestore(w.peers[len(w.peers)-1], s.Loses)
+	w.checkRestore(w.peers[len(w.peers)-1], s)
 	w.awaitGrowth("the network does not work while the member misbehaves")
 	w.checkStates()
 	w.checkBounds()
+}
+
+// mayVetoSnapshots reports whether the member may claim another hash than a single orderer. Newcomers then have to replay.
+func (w *world) mayVetoSnapshots(s stateStep) bool {
+	altersHash := func(fault string) bool {
+		return slices.Contains([]string{"a lying signer", "an equivocating signer", "garbled outcomes"}, fault)
+	}
+	return w.setup.Orderers == 1 && slices.ContainsFunc(s.Faults, altersHash)
 }
 
 // awaitCertificate waits until the archive's newest snapshot is certified.
@@ -207,11 +217,11 @@ func (w *world) awaitCertificate() {
 // restoreTime is how long the member may delay a restore.
 const restoreTime = 3 * time.Minute
 
-func (w *world) checkRestore(p *peer, loses string) {
+func (w *world) checkRestore(p *peer, s stateStep) {
 	w.stop(p)
 	p.app.Restart(0)
 	w.must(os.RemoveAll(filepath.Join(p.config.Dir, homefile.Snapshots)))
-	if loses == losesHome {
+	if s.Loses == losesHome {
 		p.config.Dir, p.config.Memory = w.t.TempDir(), ledger.NewMemory()
 	}
 
@@ -220,7 +230,7 @@ func (w *world) checkRestore(p *peer, loses string) {
 	if !w.await(restoreTime, func() bool { return p.node.Ready() == nil && p.app.State().Height > 0 }) {
 		explore.Fail("a newcomer does not become ready", "%s", w.status())
 	}
-	if p.app.Restores.Load() == before {
+	if p.app.Restores.Load() == before && !w.mayVetoSnapshots(s) {
 		explore.Fail("a newcomer replays the chain although there is a snapshot", "%s", w.status())
 	}
 	w.logf("the newcomer is ready after %v", time.Since(began))

@@ -155,6 +155,10 @@ func (s *badgerStore) resize(l block.Limits) error {
 // ledger itself caches recent blocks. There is one immutable memtable besides the active one, and
 // the minimum number of compactors that Badger accepts.
 func badgerOptions(dir string, l block.Limits, log badger.Logger) badger.Options {
+	if absolute, err := diskwatch.Abs(dir); err == nil { // Badger would resolve the path of its lock by $PWD
+		dir = absolute
+	}
+
 	o := badger.DefaultOptions(dir)
 	o.Logger = log
 	o.SyncWrites = true

@@ -13,7 +13,7 @@ type Snapshotter interface {
 	// overlap it. An error or a panic abandons this snapshot, and the node continues.
 	//
 	// The node also calls it at height 0 before a restore, and after a restore that has failed or was interrupted, to see what that
-	// has left. It stores no such snapshot, and an error is a valid answer.
+	// has left. It stores no such snapshot, and an error only rules out the replay that Restore describes.
 	Snapshot(ctx context.Context) (Snapshot, error)
 
 	// Restore replaces the whole state, including what an interrupted Restore has left, by what Snapshot.Write has written at some

@@ -6,20 +6,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"grapevine/block"
-	"grapevine/durable"
 	"grapevine/internal/app/divergence"
 	"grapevine/internal/app/execution"
 	"grapevine/internal/app/outcomes"
 	"grapevine/internal/app/results"
-	"grapevine/internal/files/diskwatch"
-	"grapevine/internal/files/homefile"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -59,8 +55,9 @@ type stateComparison struct {
 
 func (c *stateComparison) run(ctx context.Context) error {
 	core, cuts := divergence.New(c.seed), uint64(0) // the runner may have replaced results already
-	stored, failed := c.verdict().Finding, false
-	core.Restore(stored)
+	stored, failed := c.verdict(), false
+	core.Restore(stored.Finding)
+	core.RestoreObjections(stored.Objections)
 	own := func(height uint64) divergence.State {
 		record, _ := c.app.Record(height) // whoever asks for its results gets the error
 		if record == nil {
@@ -94,10 +91,10 @@ func (c *stateComparison) run(ctx context.Context) error {
 		if ctx.Err() == nil { // a host that has stopped lists no members
 			c.applyVerdict(verdict)
 		}
-		if finding := c.verdict().Finding; finding != stored && c.dir != "" {
-			err := writeFinding(c.dir, finding)
+		if c.dir != "" {
+			err := writeVerdict(c.dir, stored, c.verdict())
 			if err == nil {
-				stored = finding
+				stored = c.verdict()
 			} else if !failed {
 				c.log.Error("cannot store whether the application has diverged", "err", err)
 			}
@@ -189,9 +186,9 @@ func (c *stateComparison) verdict() divergence.Verdict {
 	return divergence.Verdict{}
 }
 
-// differing returns the members whose last claims have differed.
-func (c *stateComparison) differing() (members []block.PublicKey) {
-	for _, peer := range c.verdict().Differing {
+// objectors returns the members of divergence.Verdict.Objections.
+func (c *stateComparison) objectors() (members []block.PublicKey) {
+	for _, peer := range slices.Sorted(maps.Keys(c.verdict().Objections)) {
 		if key, err := p2p.KeyFromPeerID(wire.PeerID(peer)); err == nil {
 			members = append(members, key)
 		}
@@ -294,47 +291,3 @@ func (c *stateComparison) remedyForWrongMajority() string {
 
 // suspicionInterval is the minimum time between two warnings that a single member can cause.
 const suspicionInterval = time.Minute
-
-// The results directory has findingFile while the application counts as diverged.
-const (
-	findingFile   = homefile.Diverged
-	findingFormat = "%d %d %d\n"
-)
-
-// restoreVerdict applies the stored verdicts, so that a node that had diverged serves nothing after a restart: the others' hashes may never arrive.
-func (c *stateComparison) restoreVerdict() error {
-	if c.dir == "" {
-		return nil
-	}
-	f, err := readFinding(c.dir)
-	c.applyVerdict(divergence.Verdict{Diverged: f.First > 0, First: f.First, Finding: f})
-	return err
-}
-
-// readFinding returns the stored finding, or zero if there is none.
-func readFinding(dir string) (f divergence.Finding, _ error) {
-	path := filepath.Join(dir, findingFile)
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return f, nil
-	}
-	if err != nil {
-		return f, err
-	}
-	if _, err := fmt.Sscanf(string(text), findingFormat, &f.First, &f.Differing, &f.Members); err != nil || f.First == 0 {
-		return divergence.Finding{}, fmt.Errorf("%s is damaged: it records that the application has diverged: run peer reset verdict, and start the peer while the other members run, so that it compares the states again", path)
-	}
-	return f, nil
-}
-
-// writeFinding stores a finding, or removes the stored one if f is zero.
-func writeFinding(dir string, f divergence.Finding) error {
-	path := filepath.Join(dir, findingFile)
-	if f != (divergence.Finding{}) {
-		return durable.Replace(path, fmt.Appendf(nil, findingFormat, f.First, f.Differing, f.Members), 0o644)
-	}
-	if err := diskwatch.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return durable.SyncDir(dir)
-}

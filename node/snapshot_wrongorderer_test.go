@@ -2,10 +2,12 @@ package node_test
 
 import (
 	"bytes"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"grapevine/internal/admin/repair"
+	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/node"
@@ -187,19 +189,57 @@ func TestLargeRightStateSurvivesTheOnlyOrderersWrongSnapshots(t *testing.T) {
 	})
 }
 
-func TestLargeOnlyOrdererKeepsADisputedBlockWhileTheOtherReplicaIsDown(t *testing.T) {
-	withSnapshots(t, stateOptions{peers: 2, keep: 1}, func(t *testing.T, w *stateNetwork) {
+func TestLargeDisputeOutlastsRestartsAndAnAbsence(t *testing.T) {
+	withSnapshots(t, stateOptions{peers: 3, keep: 1, lifetime: 20}, func(t *testing.T, w *stateNetwork) {
+		const orderer, right = 0, 1
 		w.prunedPeriods()
-		faulty := w.spoil(0)
-		time.Sleep(10 * time.Second)
+		w.reconfigure(2, func(c *node.Config) { c.App = nil })
+		faulty := w.spoil(orderer)
+		w.awaitObjection(orderer)
+		w.awaitObjection(right)
 
-		w.down(1)
-		for range 4 {
+		w.down(right)
+		w.reconfigure(orderer, asBefore)
+		for range 3 {
 			w.nextPeriod()
 		}
-		if base := w.base(0); base > faulty {
-			t.Errorf("the orderer has pruned block %d, and begins at %d", faulty, base)
+		if base := w.base(orderer); base > faulty {
+			t.Fatalf("the orderer has pruned block %d, and begins at %d", faulty, base)
 		}
+
+		// Its operator takes the member for lost.
+		w.down(orderer)
+		testkit.Must(repair.Reset(w.configs[orderer].Dir, "verdict"))
+		w.up(orderer, asBefore)
+		w.grow(150)
+		time.Sleep(2 * time.Minute)
+		older := w.nextPeriod()
+		w.nextPeriod()
+		w.waitFor(time.Minute, "the orderer prunes", func() bool { return w.base(orderer) == older })
+
+		w.up(right, asBefore)
+		w.awaitProblem(right, 2*time.Minute, "the only orderer has computed another state")
+		time.Sleep(time.Minute)
+		if base, restores := w.base(right), w.apps[right].Restores.Load(); base > faulty || restores > 0 {
+			t.Errorf("the member's ledger begins at %d, and it has restored %d snapshots", base, restores)
+		}
+	})
+}
+
+func (w *stateNetwork) awaitObjection(i int) {
+	w.t.Helper()
+	w.waitFor(time.Minute, "the node has stored an objection", func() bool {
+		return homefile.Exists(w.configs[i].Dir, filepath.Join(homefile.Results, homefile.Disputed))
+	})
+}
+
+func TestLargeOutvotedMemberThatIsStoppedPreventsNoSnapshot(t *testing.T) {
+	withSnapshots(t, stateOptions{peers: 4, keep: 1}, func(_ *testing.T, w *stateNetwork) {
+		w.spoil(3)
+		w.awaitProblem(3, time.Minute, "has diverged")
+		time.Sleep(time.Minute) // until its operator acts
+		w.down(3)
+		w.prunedPeriods()
 	})
 }
 
@@ -207,7 +247,7 @@ func TestLargeOnlyOrdererKeepsADisputedBlockWhileTheOtherReplicaIsDown(t *testin
 func TestLargeCopiesOfAWrongStateDoNotOutvoteTheRightReplica(t *testing.T) {
 	withSnapshots(t, stateOptions{peers: 2}, func(t *testing.T, w *stateNetwork) {
 		const orderer, right = 0, 1
-		w.certifyWrongState(func(uint64) {
+		faulty := w.certifyWrongState(func(uint64) {
 			w.awaitStateOf(w.newcomer(asBefore), orderer)
 			w.awaitStateOf(w.newcomer(asBefore), orderer)
 		})
@@ -218,5 +258,33 @@ func TestLargeCopiesOfAWrongStateDoNotOutvoteTheRightReplica(t *testing.T) {
 		}
 
 		w.awaitStateOf(w.newcomer(asBefore), right)
+
+		for _, wrong := range []int{orderer, 2, 3} {
+			w.reset(wrong, func(c *node.Config) { c.AppTrust = faulty })
+		}
+		w.awaitEqualStates()
+		w.certifiedPeriod()
+	})
+}
+
+// The copy's own results end just before the faulty block.
+func TestLargeCopyOfOneBlockIsNoSecondOpinion(t *testing.T) {
+	withSnapshots(t, stateOptions{peers: 3}, func(t *testing.T, w *stateNetwork) {
+		w.grow(2)
+		w.awaitEqualStates()
+		w.down(1)
+		w.down(2)
+		time.Sleep(snapshotPeriod)
+		w.awaitCertified(0, w.spoil(0))
+		w.apps[2].Restart(0)
+		w.up(2, asBefore)
+		w.wantRestores(2, 1)
+
+		w.up(1, asBefore)
+		w.grow(2)
+		time.Sleep(time.Minute)
+		if err := w.nodes[1].Ready(); err != nil {
+			t.Errorf("the right replica is told: %v", err)
+		}
 	})
 }

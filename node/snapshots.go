@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"path/filepath"
 	"time"
 
 	"grapevine/block"
@@ -42,21 +43,22 @@ func openSnapshots(n *Node) error {
 	}
 
 	n.snapshots = statesync.New(statesync.Config{
-		Key:           n.cfg.Key,
-		App:           n.cfg.App,
-		Runner:        n.app,
-		Ledger:        n.ledger,
-		Store:         store,
-		Peers:         n.exchange,
-		Interval:      n.cfg.SnapshotInterval,
-		Vouched:       n.cfg.AppSnapshot,
-		IsCaughtUp:    n.catchup.isAtNetworkHeight,
-		IsStranded:    n.catchup.isStranded,
-		LaterState:    n.driver.LaterState,
-		IsShortOfRoom: func() bool { return n.checkSnapshotSpace(dir, math.MaxInt64) != nil },
-		Differing:     n.comparison.differing,
-		Backfilled:    func() uint64 { return n.driver.Backfill().Height },
-		Logger:        n.log,
+		Key:            n.cfg.Key,
+		App:            n.cfg.App,
+		Runner:         n.app,
+		Ledger:         n.ledger,
+		Store:          store,
+		Peers:          n.exchange,
+		Interval:       n.cfg.SnapshotInterval,
+		Vouched:        n.cfg.AppSnapshot,
+		IsCaughtUp:     n.catchup.isAtNetworkHeight,
+		IsStranded:     n.catchup.isStranded,
+		LaterState:     n.driver.LaterState,
+		IsShortOfRoom:  func() bool { return n.checkSnapshotSpace(dir, math.MaxInt64) != nil },
+		UnreadableFile: n.path(filepath.Join(homefile.Results, homefile.Unreadable)),
+		Objectors:      n.comparison.objectors,
+		Backfilled:     func() uint64 { return n.driver.Backfill().Height },
+		Logger:         n.log,
 	})
 	n.catchup.whyStranded = n.snapshots.Stranded
 	n.exchange.Holder = n.snapshots.Holder()

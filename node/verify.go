@@ -99,6 +99,9 @@ func verifyResults(path string, network block.ID) (string, error) {
 		_, err = readFinding(path)
 	}
 	if err == nil {
+		_, err = readObjections(path)
+	}
+	if err == nil {
 		_, err = outcomes.ReadConviction(path, network)
 	}
 	if last == nil {

@@ -20,7 +20,7 @@ func resetCommand() *cobra.Command {
 		Long: `Rename parts of a stopped peer's home, when its status or the manual asks for that:
 
   results          the results of executed blocks, including the verdict
-  verdict          the record that the application has diverged, or that a replay was refused
+  verdict          the records that replicas differ, and that a replay or a restore has failed
   snapshots        all snapshots of the state, and the record of an incomplete restore, after
                    which you must reset the application too
   snapshots/NAME   one snapshot, by the name of its directory

@@ -82,7 +82,7 @@ type Verdict struct {
 	// Outvoted means that such a majority also agrees among itself, so that there is a better replica.
 	Outvoted bool
 	// Confirmation is to be published. It is the height up to which a majority agrees with this replica, or "" if there is no
-	// such height, or no differing member that needs to know.
+	// such height, or no differing member that needs to know. It is "0" if Diverged is set.
 	Confirmation string
 	// First is the first height at which the hashes are known to differ, or 0 unless more claims differ than agree. If Diverged is set, a
 	// majority has differed at this height or below, so that a minority cannot lower it.
@@ -98,6 +98,8 @@ type Verdict struct {
 	Confirmed uint64
 	// Dispute has the blocks about which the orderers should be asked.
 	Dispute Dispute
+	// Objections are the open disagreements in a network with a single orderer. The map must not be modified.
+	Objections Objections
 }
 
 // Finding says that Differing of Members had another state, at height First or below.
@@ -108,14 +110,15 @@ type Finding struct {
 
 // Core is the state of one replica. It has one entry for each member with a claim.
 type Core struct {
-	rng       *rand.Rand
-	published string
-	due       time.Time // of the next claim
-	height    uint64    // of this replica, as Publish was told
-	compared  map[string]comparison
-	waiting   map[string]string // the claims above height
-	finding   Finding
-	results   map[uint64]uint64 // State.Results by height, of at most the last two windows
+	rng        *rand.Rand
+	published  string
+	due        time.Time // of the next claim
+	height     uint64    // of this replica, as Publish was told
+	compared   map[string]comparison
+	waiting    map[string]string // the claims above height
+	finding    Finding
+	objections Objections
+	results    map[uint64]uint64 // State.Results by height, of at most the last two windows
 }
 
 // comparison is the last comparison with one member.
@@ -211,8 +214,13 @@ func (c *Core) Publish(now time.Time, members int, height uint64, own func(uint6
 // Restore makes the finding of an earlier run stand.
 func (c *Core) Restore(f Finding) { c.finding = f }
 
-// Forget discards all comparisons and the finding. It is called when stored hashes have been replaced.
-func (c *Core) Forget() { c.compared, c.finding, c.results = nil, Finding{}, map[uint64]uint64{} }
+// Forget discards all comparisons, the objections and the finding. It is called when stored hashes have been replaced.
+func (c *Core) Forget() {
+	c.compared = nil
+	c.objections = nil
+	c.finding = Finding{}
+	c.results = map[uint64]uint64{}
+}
 
 // Compare compares the claims with this replica's hashes. The function own returns the state at a height.
 func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
@@ -265,7 +273,14 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 
 	if c.finding != (Finding{}) {
 		v.Diverged, v.First, v.Finding = true, c.finding.First, c.finding
+		v.Confirmation = withdrawn
 	}
+
+	c.objections = c.standingObjections(n)
+	if v.Outvoted { // the majority has decided
+		c.objections = nil
+	}
+	v.Objections = c.objections
 	return v
 }
 

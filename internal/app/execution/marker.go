@@ -24,8 +24,10 @@ import (
 // Cosmos SDK, for example, commits its height before it restores the code of its contracts.
 type marker struct {
 	// Whole has a key for each height that a partial state may report. The value is the fingerprint of the whole state at that height,
-	// or "" if no fingerprint tells the two apart. The map is nil if the heights are unknown, as in the empty file of release 0.6.0.
+	// or "" if that is unknown. The map is nil if the heights are unknown, as in the empty file of release 0.6.0.
 	Whole map[uint64]string `json:"whole"`
+	// HasFailed means that an attempt has failed or was cancelled, and was not merely killed.
+	HasFailed bool `json:"failed,omitempty"`
 }
 
 // covers reports whether a state of some height may be what the restore has left. A nil marker covers none.
@@ -42,10 +44,11 @@ type markerFile struct {
 	path    string // "": the runner restores nothing
 	app     app.Application
 	results *results.Store
+	spared  uint64 // the height of the state that checkOverwritable has last refused; 0: none
 }
 
 // read returns nil if there is no marker. One that cannot be read covers every state.
-func (f markerFile) read() *marker {
+func (f *markerFile) read() *marker {
 	raw, err := os.ReadFile(f.path)
 	if f.path == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -59,27 +62,29 @@ func (f markerFile) read() *marker {
 }
 
 // addAttempt records that a snapshot is about to replace a state.
-func (f markerFile) addAttempt(ctx context.Context, old app.State, next *certificate.Manifest) error {
-	whole := map[uint64]string{old.Height: "", next.State.Height: fingerprintOf(next.Chunks)}
+func (f *markerFile) addAttempt(ctx context.Context, old app.State, next *certificate.Manifest) error {
+	f.spared = 0
+	m := &marker{Whole: map[uint64]string{old.Height: "", next.State.Height: fingerprintOf(next.Chunks)}}
 	if earlier := f.read(); earlier != nil {
-		maps.Copy(whole, earlier.Whole)
+		maps.Copy(m.Whole, earlier.Whole)
+		m.HasFailed = earlier.HasFailed
 	} else if old.Height == 0 {
-		whole[0] = f.fingerprint(ctx, old)
+		m.Whole[0] = f.fingerprint(ctx, old)
 	}
-	return f.write(ctx, &marker{whole})
-}
-
-// setUndecidable records that only the operator can tell whether a state at some height is whole.
-func (f markerFile) setUndecidable(ctx context.Context, height uint64) error {
-	m := f.read()
-	if m == nil || m.Whole[height] == "" {
-		return nil
-	}
-	m.Whole[height] = ""
 	return f.write(ctx, m)
 }
 
-func (f markerFile) write(ctx context.Context, m *marker) error {
+// addFailure sets HasFailed.
+func (f *markerFile) addFailure(ctx context.Context) error {
+	m := f.read()
+	if m == nil || m.HasFailed {
+		return nil
+	}
+	m.HasFailed = true
+	return f.write(ctx, m)
+}
+
+func (f *markerFile) write(ctx context.Context, m *marker) error {
 	raw, err := json.Marshal(m)
 	if err != nil {
 		return err
@@ -90,7 +95,7 @@ func (f markerFile) write(ctx context.Context, m *marker) error {
 	return durable.Replace(f.path, raw, 0o644)
 }
 
-func (f markerFile) remove() error {
+func (f *markerFile) remove() error {
 	if f.read() == nil {
 		return nil
 	}
@@ -101,7 +106,7 @@ func (f markerFile) remove() error {
 }
 
 // removeIfEmpty removes the marker if the failed attempts have left nothing, so that blocks can be replayed onto the state.
-func (f markerFile) removeIfEmpty(ctx context.Context, state app.State) error {
+func (f *markerFile) removeIfEmpty(ctx context.Context, state app.State) error {
 	m := f.read()
 	isEmpty := m != nil && state.Height == 0 && m.Whole[0] != "" && m.Whole[0] == f.fingerprint(ctx, state)
 	if !isEmpty {
@@ -112,7 +117,7 @@ func (f markerFile) removeIfEmpty(ctx context.Context, state app.State) error {
 
 // fingerprint identifies the bytes of a snapshot of the application's present state. It returns "" if the application makes none, and
 // for an empty state that fills a chunk, which would delay every join.
-func (f markerFile) fingerprint(ctx context.Context, state app.State) string {
+func (f *markerFile) fingerprint(ctx context.Context, state app.State) string {
 	if transfer.SupportOf(f.app) != transfer.OnRequest {
 		return ""
 	}
@@ -147,20 +152,35 @@ func fingerprintOf(chunks []certificate.Chunk) string {
 	return hexOf(hash.Sum(nil))
 }
 
-// checkOverwritable returns an error unless a state that the marker covers is the peer's own unfinished restore.
-//
-// A state that the operator has put back has the height of the peer's last results. On an idle chain the snapshot has that height
-// too, and only the state's bytes show that it is partial.
-func (f markerFile) checkOverwritable(ctx context.Context, m *marker, state app.State) error {
-	mayBePutBack := m.Whole == nil || state.Height+1 == f.results.Next()
-	if !mayBePutBack {
+// checkOverwritable returns an error unless a state that the marker covers is the peer's own unfinished restore. The operator may
+// have put back a whole state of the same height, above all on an idle chain.
+func (f *markerFile) checkOverwritable(ctx context.Context, m *marker, state app.State) error {
+	if f.spared != state.Height && f.isPartial(ctx, m, state) {
 		return nil
+	}
+	f.spared = state.Height // a fingerprint reads the whole state, so it is not repeated
+	return errMayBePartial(state.Height)
+}
+
+// isPartial reports whether the evidence shows that a state is partial.
+func (f *markerFile) isPartial(ctx context.Context, m *marker, state app.State) bool {
+	whole := m.Whole[state.Height]
+	if whole == "" {
+		return false
+	}
+	if wasNeverReached := state.Height >= f.results.Next(); wasNeverReached {
+		return true
 	}
 
-	if whole := m.Whole[state.Height]; whole != "" && f.fingerprint(ctx, state) != whole {
-		return nil
+	present := f.fingerprint(ctx, state)
+	if present == "" { // a whole state can be captured
+		return true
 	}
-	return errors.Join(errMayBePartial(state.Height), f.setUndecidable(ctx, state.Height))
+
+	// A program that cannot read the snapshot may also write other bytes for the state that the operator has set aside.
+	isLastState := state.Height+1 == f.results.Next()
+	mayBeOtherFormat := m.HasFailed && isLastState
+	return present != whole && !mayBeOtherFormat
 }
 
 // errMayBePartial is the error for a state that the peer may neither use nor overwrite.
@@ -170,8 +190,11 @@ func errMayBePartial(height uint64) error {
 }
 
 // errIncomplete is the error for a partial state that no snapshot has replaced.
-func errIncomplete(cause error) error {
-	return fmt.Errorf("its restore from a snapshot is incomplete: %w; put its last state back, or %s; "+
-		"to replay the chain instead, stop the peer, reset the application, run peer reset snapshots, and start once with --snapshot-interval 0",
-		cause, resetAdvice)
+func (r *Runner) errIncomplete(cause error) error {
+	otherwise := "the ledger is pruned, so the program must be able to read a snapshot"
+	if r.cfg.Ledger.Base() <= 1 {
+		otherwise = "to replay the chain instead, stop the peer, reset the application, run peer reset snapshots, " +
+			"and start once with --snapshot-interval 0"
+	}
+	return fmt.Errorf("its restore from a snapshot is incomplete: %w; put its last state back, or %s; %s", cause, resetAdvice, otherwise)
 }

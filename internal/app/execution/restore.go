@@ -42,7 +42,7 @@ func (r *Runner) restoreIfNeeded(ctx context.Context, state app.State) (app.Stat
 	case !mayBePartial:
 		return state, nil
 	case !takes && state.Height == 0:
-		return state, errIncomplete(errors.New("it cannot take a snapshot"))
+		return state, r.errIncomplete(errors.New("it cannot take a snapshot"))
 	case !takes:
 		return state, errMayBePartial(state.Height)
 	case state.Height > 0:
@@ -59,7 +59,7 @@ func (r *Runner) restoreIfNeeded(ctx context.Context, state app.State) (app.Stat
 	}
 
 	if r.marker.read().covers(state.Height) {
-		return state, errIncomplete(r.rounds.err)
+		return state, r.errIncomplete(r.rounds.err)
 	}
 	return state, nil
 }
@@ -79,7 +79,10 @@ func (r *Runner) needsSnapshot(state app.State) bool {
 	if state.Height == 0 {
 		return lacksNextBlock || !r.snapshots.PrefersReplay
 	}
-	if !lacksNextBlock || r.Diverged() != nil {
+
+	isInDoubt := r.Diverged() != nil || r.snapshots.Keeper.IsDisputed()
+	mayBePutBack := r.marker.read() != nil
+	if !lacksNextBlock || isInDoubt || mayBePutBack {
 		return false
 	}
 
@@ -113,13 +116,19 @@ func (r *Runner) continueRound(ctx context.Context, state app.State, mayBePartia
 			return state, errRestarted
 		}
 		if err != nil {
+			if r.rounds.failure != nil {
+				r.snapshots.Keeper.GaveUp(r.rounds.failure)
+			}
 			r.rounds.end(err)
 			return state, r.marker.removeIfEmpty(ctx, state)
 		}
 
 		restored, err := r.restore(ctx, state, snapshot)
-		if err == nil || ctx.Err() != nil {
-			return restored, err
+		if err == nil {
+			return restored, nil
+		}
+		if ctx.Err() != nil { // the operator may have given up on a restore that hangs
+			return state, errors.Join(err, r.marker.addFailure(r.calls))
 		}
 		if state, err = r.afterFailure(ctx, snapshot, err); err != nil {
 			return state, err
@@ -153,12 +162,8 @@ func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot,
 
 	r.rounds.failed = append(r.rounds.failed, snapshot.Hash)
 	r.rounds.failure = cmp.Or(r.rounds.failure, failure)
-	if _, isKnown := r.unreadable.Swap(snapshot.Hash, true); !isKnown {
-		r.cfg.Logger.Warn("the application cannot restore a snapshot", "err", failure)
-	}
-
-	// A program that cannot read a snapshot may also write other bytes for that state.
-	if err := r.marker.setUndecidable(ctx, snapshot.Height()); err != nil {
+	r.snapshots.Keeper.Restored(snapshot.Hash, failure)
+	if err := r.marker.addFailure(ctx); err != nil {
 		return state, err
 	}
 
@@ -172,12 +177,6 @@ func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot,
 // end ends a round, given why it has found no further snapshot.
 func (rounds *restoreRounds) end(notFound error) {
 	*rounds = restoreRounds{err: cmp.Or(rounds.failure, notFound), ended: time.Now()}
-}
-
-// CannotRestore reports whether the application's last attempt with a snapshot has failed. Such a snapshot replaces no blocks.
-func (r *Runner) CannotRestore(manifest block.ID) bool {
-	_, hasFailed := r.unreadable.Load(manifest)
-	return hasFailed
 }
 
 // reportProgress shows how far a restore is. A repeated attempt must not hide the remedy for the last one.
@@ -219,7 +218,7 @@ func (r *Runner) restore(ctx context.Context, old app.State, snapshot *snapshots
 	if err := r.recordRestored(ctx, want); err != nil {
 		return state, err
 	}
-	r.unreadable.Delete(snapshot.Hash)
+	r.snapshots.Keeper.Restored(snapshot.Hash, nil)
 	r.cfg.Logger.Info("state restored", "height", want.Height, "manifest", snapshot.Hash, "took", time.Since(begun).Round(time.Millisecond))
 	return state, r.marker.remove()
 }

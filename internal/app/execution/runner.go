@@ -71,9 +71,8 @@ type Runner struct {
 	replaced  replacements
 	blockCost atomic.Int64 // see BlockCost
 
-	snapshots  SnapshotConfig // zero: the runner uses none
-	retention  retention
-	unreadable sync.Map // the keys are hashes of manifests: see CannotRestore
+	snapshots SnapshotConfig // zero: the runner uses none
+	retention retention
 
 	// The loop owns these.
 	turnEnd      time.Time // until when it may keep the gate; zero: it does not hold the gate

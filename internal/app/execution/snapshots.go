@@ -18,6 +18,11 @@ type Snapshots interface {
 	HoldsReplacement() bool
 	// NewestCertified returns the height of the newest snapshot that an empty application could restore from this disk, or 0.
 	NewestCertified() uint64
+	// IsDisputed reports whether the only orderer has computed another state than this replica, so that its snapshots may be wrong.
+	IsDisputed() bool
+	// Restored is told how the application has fared with a snapshot. GaveUp is told that it could restore none, and why.
+	Restored(manifest block.ID, err error)
+	GaveUp(err error)
 	// IsDue reports whether a committed state is to be captured.
 	IsDue(state certificate.State) bool
 	// MayBeginPeriod reports whether a block may be the first of its period, so that peers capture its state.
@@ -59,7 +64,7 @@ type SnapshotConfig struct {
 // UseSnapshots may be called before Run.
 func (r *Runner) UseSnapshots(cfg SnapshotConfig) {
 	r.snapshots = cfg
-	r.marker = markerFile{cfg.MarkerFile, r.cfg.App, r.cfg.Store}
+	r.marker = markerFile{path: cfg.MarkerFile, app: r.cfg.App, results: r.cfg.Store}
 	if remote, ok := r.cfg.App.(transfer.Remote); ok {
 		remote.DeferInitChain()
 	}

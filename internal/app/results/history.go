@@ -33,6 +33,14 @@ func (h *History) First(s *Store) (uint64, error) {
 		if followsGap := from == to; followsGap {
 			break
 		}
+
+		first, err := s.Get(firsts[i])
+		if first == nil { // it is still being written, and the next call examines it
+			return h.first, err
+		}
+		if first.Adopted { // a gap of one block
+			break
+		}
 	}
 
 	// The first record is that of an adopted state, which has no results, unless earlier segments were pruned.

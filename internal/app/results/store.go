@@ -126,6 +126,9 @@ func (s *Store) fitsLastSegment(r *Record) bool {
 	if s.file == nil {
 		return false
 	}
+	if hasRecords := len(s.offsets) > 1; r.Adopted && hasRecords { // History looks only at the first record of each segment
+		return false
+	}
 
 	isConsecutive := r.Height == s.next // a record is found by its position, so a segment has no gaps
 	hasRoom := lastOf(s.offsets) < s.maxSize

@@ -121,7 +121,7 @@ func (k *Keeper) certifyAlone(ctx context.Context, c collection, state *chain.St
 			return false
 		}
 		if err != nil {
-			k.tracker.disputed(s, err)
+			k.tracker.disputed(s, fmt.Errorf("%w: %s", err, disputeRemedy))
 			return false
 		}
 	}

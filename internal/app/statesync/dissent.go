@@ -29,8 +29,24 @@ func (k *Keeper) certifiesAlone() bool {
 	return !divergence.CanConvict(rules.Threshold) && rules.IsOrderer(k.cfg.Key.Public())
 }
 
-// dissentFromOwn is dissent for a state that this replica has just computed. It also asks the members that have differed from it.
+const disputeRemedy = "keep all states, find out which replica is wrong, and repair it; " +
+	"to drop the other replica's objection, stop this peer and run peer reset verdict"
+
+func errObjection(member block.PublicKey, height uint64) error {
+	return fmt.Errorf("member %s has computed another state than the only orderer, at or below block %d", genesis.PeerID(member), height)
+}
+
+// IsDisputed implements execution.Snapshots.
+func (k *Keeper) IsDisputed() bool {
+	return slices.ContainsFunc(k.cfg.Objectors(), k.rules().IsOrderer)
+}
+
+// dissentFromOwn is dissent for a state that this replica has just computed. Earlier objections count too.
 func (k *Keeper) dissentFromOwn(ctx context.Context, state certificate.State) error {
+	if objectors := k.cfg.Objectors(); len(objectors) > 0 {
+		return errObjection(objectors[0], state.Height)
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, min(executionTimeout, k.cfg.Interval/2))
 	defer cancel()
 
@@ -42,47 +58,39 @@ func (k *Keeper) dissentFromOwn(ctx context.Context, state certificate.State) er
 			}
 		}
 	}
-	differing := k.cfg.Differing()
-	return k.dissent(ctx, state, differing[:min(len(differing), askedForSnapshots)], awaitState)
+	return k.dissent(ctx, state, awaitState)
 }
 
 // question returns a member's state at a height.
 type question func(ctx context.Context, member block.PublicKey, height uint64) (certificate.State, error)
 
-// dissent returns an error if a neighbour or a differing member objects to a state, unless a quorum of several orderers decides.
-func (k *Keeper) dissent(ctx context.Context, state certificate.State, differing []block.PublicKey, ask question) error {
+// dissent returns an error if a neighbour objects to a state, unless a quorum of several orderers decides.
+func (k *Keeper) dissent(ctx context.Context, state certificate.State, ask question) error {
 	if divergence.CanConvict(k.rules().Threshold) {
 		return nil
 	}
-	hasDiffered := func(member block.PublicKey) bool { return slices.Contains(differing, member) }
-	others := slices.DeleteFunc(k.whomToAsk(askedForSnapshots, false), hasDiffered)
 
 	asking, ctx := errgroup.WithContext(ctx)
-	for _, member := range slices.Concat(differing, others) {
+	for _, member := range k.whomToAsk(askedForSnapshots, false) {
 		asking.Go(func() error {
 			theirs, err := ask(ctx, member, state.Height)
-			if !contradicts(state, theirs, err, hasDiffered(member)) {
-				return nil
+			if err == nil && contradict(state, theirs) {
+				return errObjection(member, state.Height)
 			}
-			return fmt.Errorf("member %s has computed another state than the only orderer, at or below block %d: "+
-				"keep all states, find out which replica is wrong, and repair it", genesis.PeerID(member), state.Height)
+			return nil
 		})
 	}
 	return asking.Wait()
 }
 
-// contradicts reports whether a member's answer objects to a state. A member that has differed before still objects while it restarts
-// or replays. One that the others have outvoted does not.
-func contradicts(state, answer certificate.State, err error, hasDiffered bool) bool {
-	if err == nil {
-		isComparable := answer.Block == state.Block && len(answer.Hash) > 0 && len(state.Hash) > 0
-		return isComparable && !bytes.Equal(answer.Hash, state.Hash)
-	}
-	hasWithdrawn := errors.Is(err, exchange.Diverged) || errors.Is(err, exchange.NoApplication)
-	return hasDiffered && !hasWithdrawn
+// contradict reports whether two states have different hashes for one block.
+func contradict(a, b certificate.State) bool {
+	isComparable := a.Block == b.Block && len(a.Hash) > 0 && len(b.Hash) > 0
+	return isComparable && !bytes.Equal(a.Hash, b.Hash)
 }
 
-// stateAt asks a member for the state that it has computed for a block. A member that has only restored that state refuses.
+// stateAt asks a member for the state that it has computed for a block. A member that has only restored that state refuses, and
+// so does one that the others have outvoted.
 func (k *Keeper) stateAt(ctx context.Context, member block.PublicKey, height uint64) (certificate.State, error) {
 	outcome, _, err := k.cfg.Peers.Outcome(ctx, member, height)
 	if unsigned, ok := errors.AsType[*exchange.Unsigned](err); ok {

@@ -26,8 +26,8 @@ func (s *search) fetch(ctx context.Context, o *option, state *chain.State) (*sna
 		return nil, err
 	}
 	if !s.choice.vouchesFor(o.manifest) {
-		if err := s.dissent(ctx, m.State, nil, s.stateAt); err != nil {
-			return nil, err
+		if err := s.dissent(ctx, m.State, s.stateAt); err != nil {
+			return nil, fmt.Errorf("%w: wait until the wrong replica is repaired, or start once with --app-snapshot and a hash that you trust", err)
 		}
 	}
 

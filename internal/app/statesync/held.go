@@ -98,8 +98,9 @@ func (h holder) Offers() (offers []exchange.Offer, _ error) {
 
 // dependable returns the snapshots that replace the blocks below them, the newest first.
 func (k *Keeper) dependable() []*snapshots.Snapshot {
+	failed := k.unreadable.get()
 	return slices.DeleteFunc(k.usable(), func(s *snapshots.Snapshot) bool {
-		return !k.wasCertified(s) || k.cfg.Runner.CannotRestore(s.Hash)
+		return !k.wasCertified(s) || failed.All != "" || failed.includes(s.Hash)
 	})
 }
 
@@ -148,7 +149,7 @@ func (k *Keeper) removeObsolete() {
 			k.remove(s)
 		case k.wasCertified(s):
 			certified++
-			hasComplete = hasComplete || (s.IsComplete() && !k.cfg.Runner.CannotRestore(s.Hash))
+			hasComplete = hasComplete || (s.IsComplete() && !k.unreadable.get().includes(s.Hash))
 		}
 	}
 }

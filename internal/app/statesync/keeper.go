@@ -6,8 +6,8 @@
 // and keeps its blocks (held.go), until two later ones are certified. To restore, a peer ranks what it and others hold (choice.go, a
 // core), and fetches the best (find.go, fetch.go). Ordering waits for none of this.
 //
-// Three files keep the last copy of a state safe: dissent.go from a single orderer that is wrong, stranded.go after a long absence,
-// and room.go on a full disk.
+// Four files keep the last copy of a state safe: dissent.go from a single orderer that is wrong, stranded.go after a long absence,
+// unreadable.go after a failed restore, and room.go on a full disk.
 package statesync
 
 import (
@@ -35,6 +35,8 @@ type Config struct {
 	Ledger *ledger.Ledger
 	Store  *snapshots.Store
 	Peers  exchange.Peers
+	// UnreadableFile is the path of a file that remembers failed restores.
+	UnreadableFile string
 	// Interval is the length of a period. With zero, the keeper only serves and restores the snapshots that it has.
 	Interval time.Duration
 	// Vouched is the hash of a manifest that needs no certificate.
@@ -47,8 +49,8 @@ type Config struct {
 	LaterState func() *chain.State
 	// IsShortOfRoom reports whether the disk is so full that a large snapshot gets no further chunk.
 	IsShortOfRoom func() bool
-	// Differing returns the members whose last claims have differed from this replica.
-	Differing func() []block.PublicKey
+	// Objectors returns the members of divergence.Verdict.Objections.
+	Objectors func() []block.PublicKey
 	// Backfilled returns a number that changes while the ledger receives old blocks.
 	Backfilled func() uint64
 	Logger     *slog.Logger
@@ -56,9 +58,10 @@ type Config struct {
 
 // Keeper looks after a peer's snapshots. It implements execution.Snapshots, and is safe for concurrent use.
 type Keeper struct {
-	cfg     Config
-	tracker tracker
-	counted periodCount
+	cfg        Config
+	tracker    tracker
+	counted    periodCount
+	unreadable unreadable
 
 	started     time.Time
 	startHeight uint64 // of the ledger at that time
@@ -76,7 +79,8 @@ const pollInterval = time.Second
 
 // New returns a keeper.
 func New(cfg Config) *Keeper {
-	return &Keeper{
+	k := &Keeper{
+		unreadable:  unreadable{path: cfg.UnreadableFile},
 		cfg:         cfg,
 		tracker:     tracker{log: cfg.Logger},
 		started:     time.Now(),
@@ -84,6 +88,8 @@ func New(cfg Config) *Keeper {
 		fetching:    make(chan struct{}, 1),
 		taken:       make(chan struct{}, 1),
 	}
+	k.unreadable.load()
+	return k
 }
 
 // Run copies and certifies snapshots until ctx is done. No failure ends it.

@@ -1,10 +1,6 @@
 package statesync
 
-import (
-	"context"
-
-	"grapevine/internal/app/divergence"
-)
+import "context"
 
 // MakeRoom deletes the older certified snapshot if the disk is nearly full, so that its blocks can be pruned too. It first reads
 // the newer one, which is then the only copy of the state.
@@ -14,7 +10,7 @@ func (k *Keeper) MakeRoom(ctx context.Context) {
 		return
 	}
 
-	isDisputed := !divergence.CanConvict(k.rules().Threshold) && len(k.cfg.Differing()) > 0
+	isDisputed := len(k.cfg.Objectors()) > 0
 	if isDisputed || k.cfg.Runner.Diverged() != nil || kept[0].Verify(ctx) != nil {
 		return
 	}

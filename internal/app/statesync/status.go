@@ -25,7 +25,7 @@ type Status struct {
 
 	// Uncertified counts the periods with blocks since that of the last certified snapshot.
 	Uncertified int
-	// Problem says why there is no newer snapshot, or is nil. It does not affect readiness.
+	// Problem says why there is no newer snapshot or no pruning, or is nil. It does not affect readiness.
 	Problem error
 }
 
@@ -51,6 +51,9 @@ func (k *Keeper) Status() Status {
 
 	status.Uncertified = k.uncertified()
 	k.tracker.fill(&status)
+	if k.isOn() && status.Problem == nil {
+		status.Problem = k.unreadable.get().problem()
+	}
 
 	isWorking := k.isOn() && status.Problem == nil && k.cfg.Runner.Unavailable() == nil
 	isOverdue := status.Uncertified > 1 && status.CandidateHeight == 0

@@ -23,6 +23,11 @@ func (k *Keeper) fetchReplacements(ctx context.Context) {
 			continue
 		}
 
+		if k.IsDisputed() {
+			k.tracker.stranded("the only orderer has computed another state than this replica: " + disputeRemedy)
+			continue
+		}
+
 		report := func(p execution.Progress) { k.tracker.stranded(string(p)) }
 		s := k.newSearch(execution.Need{Above: k.cfg.Ledger.Tip().Height, Support: support, Report: report})
 		s.isAboveLedger = true

@@ -56,10 +56,12 @@ const (
 	Diverged     = "diverged"
 	Contradicted = "contradicted"
 	Refused      = "refused"
+	Disputed     = "disputed"
+	Unreadable   = "unreadable"
 )
 
 // Verdicts lists those files.
-var Verdicts = []string{Contradicted, Diverged, Refused}
+var Verdicts = []string{Contradicted, Disputed, Diverged, Refused, Unreadable}
 
 // SegmentSuffix ends the names of the files in the directory Journal.
 const SegmentSuffix = ".journal"

@@ -34,6 +34,7 @@ func TestSoakLoadFollowsThoseBehind(t *testing.T) {
 		s.Load.Blocks, s.Load.Every = 30, seconds(1)
 	})
 	o := playing(t, p, grapevine)
+	judge(t, patient(p, grapevine), o)
 	testkit.MedianAtMost(t, "lag of the last peer", lastBehind(o), 20*time.Second)
 }
 

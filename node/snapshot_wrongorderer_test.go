@@ -2,7 +2,9 @@ package node_test
 
 import (
 	"bytes"
+	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,6 +50,10 @@ func TestLargeOnlyOrdererOfAnOpenNetworkIsRepairedByTrust(t *testing.T) {
 
 				w.reset(0, func(c *node.Config) { c.AppTrust = faulty })
 				if keep > 0 {
+					w.awaitProblem(0, time.Minute, "the peer fetches the blocks")
+					if problem := fmt.Sprint(w.nodes[0].Ready()); strings.Contains(problem, "omit the flag") {
+						w.t.Errorf("the members have an earlier snapshot, and the orderer says: %s", problem)
+					}
 					w.refetchLedgerAsAdvised(0)
 				}
 				w.awaitEqualStates()

@@ -21,7 +21,7 @@ const (
 	askedForSnapshots = 16
 	// blockTimeout is how long a search waits while none of the blocks above a snapshot arrives.
 	blockTimeout = 30 * time.Second
-	// connectTimeout is how long after its start a peer waits for the orderers' answers.
+	// connectTimeout is how long after its start a peer waits for other peers' answers.
 	connectTimeout = 15 * time.Second
 )
 
@@ -150,6 +150,9 @@ func (s *search) inNetwork(ctx context.Context) (*snapshots.Snapshot, error) {
 		if best == nil && s.mayHearMore(answers, state.Rules()) {
 			return nil, execution.Progress("the peer connects to the orderers, to ask them for a snapshot")
 		}
+		if best == nil && s.mayFindEarlier() {
+			return nil, execution.Progress("the peer connects to the members, to ask them for a snapshot below the block of --app-trust")
+		}
 		if best == nil {
 			return nil, cmp.Or(failure, s.errNone(options, state.Rules()))
 		}
@@ -179,6 +182,13 @@ func (s *search) mayHearMore(answers []answer, rules *chain.Rules) bool {
 	}
 	hasQuorum := len(rules.Orderers)-unheard >= rules.Threshold
 	return !hasQuorum && time.Since(s.started) < connectTimeout
+}
+
+// mayFindEarlier reports whether a pruned peer has just started, and has to execute a block again. A plain member may have the only
+// snapshot below that block. To advise a later one before all have connected would bring the wrong state back.
+func (s *search) mayFindEarlier() bool {
+	needsEarlier := s.need.Below > 0 && s.cfg.Ledger.Base() > 1
+	return needsEarlier && time.Since(s.started) < connectTimeout
 }
 
 // errNone says why no option will do. It names no manifest, since an operator must not vouch for what some member claims.

@@ -50,6 +50,7 @@ var remedies = []remedy{
 	{"refetch all blocks", regexp.MustCompile(`from height (\d+) on.*another still has them.*peer ledger reset`), (*peer).refetchBlocks},
 	{"put the state back", regexp.MustCompile(`put (its last|the application's) state back`), (*peer).putBackAsAdvised},
 	{"replay", regexp.MustCompile(`run peer reset snapshots, and start once with --snapshot-interval 0`), (*peer).resetAndReplay},
+	{"mend Restore", regexp.MustCompile(`the program must be able to read a snapshot`), (*peer).mendRestore},
 	{"import an archive", regexp.MustCompile(`import an archive`), (*peer).importChain},
 	{"copy a state", regexp.MustCompile(`a copy of another peer's state`), (*peer).copyState},
 	{"reset the application", regexp.MustCompile(`(correct the program, and )?reset the application`), (*peer).resetAsAdvised},
@@ -197,6 +198,15 @@ func (p *peer) resetAndReplay([]string) bool {
 		p.setStateAside()
 		p.resetPart("snapshots")
 	})
+	return true
+}
+
+// mendRestore installs a program that reads all snapshots.
+func (p *peer) mendRestore([]string) bool {
+	if !p.needsLastResort() {
+		return false
+	}
+	p.w.unreadable.endAt(0)
 	return true
 }
 

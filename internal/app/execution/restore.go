@@ -176,7 +176,11 @@ func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot,
 
 // end ends a round, given why it has found no further snapshot.
 func (rounds *restoreRounds) end(notFound error) {
-	*rounds = restoreRounds{err: cmp.Or(rounds.failure, notFound), ended: time.Now()}
+	err := notFound
+	if rounds.failure != nil { // notFound may have the remedy for a snapshot that the application could read
+		err = fmt.Errorf("%w; besides, %w", rounds.failure, notFound)
+	}
+	*rounds = restoreRounds{err: err, ended: time.Now()}
 }
 
 // reportProgress shows how far a restore is. A repeated attempt must not hide the remedy for the last one.

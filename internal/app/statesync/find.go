@@ -194,6 +194,8 @@ func (s *search) mayFindEarlier() bool {
 // errNone says why no option will do. It names no manifest, since an operator must not vouch for what some member claims.
 func (s *search) errNone(options []*option, rules *chain.Rules) error {
 	switch {
+	case len(s.need.Rejected) > 0:
+		return errors.New("the peer has found no other snapshot to try")
 	case s.need.Below > 0:
 		return fmt.Errorf("--app-trust asks for a replay of block %d, and there is no snapshot below it: omit the flag to use a later one", s.need.Below)
 	case s.choice.needsWitness:

@@ -77,11 +77,12 @@ func TestLargeLives(t *testing.T) {
 	counts := explore.Generator[setup, step]{
 		Seeds: []uint64{
 			6, 8, 9, 12, 13, 31, 61,
-			689, // ends with a wiped orderer, which always needs a marker
-			130, // the only state is put back after a failed restore
-			760, // two peers join while the only orderer is wrong
-			404, // the only replica returns late and empty, and no snapshot is certified
-			464, // the only orderer's disk stays tight
+			689,  // ends with a wiped orderer, which always needs a marker
+			130,  // the only state is put back after a failed restore
+			760,  // two peers join while the only orderer is wrong
+			404,  // the only replica returns late and empty, and no snapshot is certified
+			464,  // the only orderer's disk stays tight
+			1104, // its one snapshot is unreadable, and it has pruned the blocks of the members' older one
 		},
 		Make:   generate,
 		MaxCPU: 2 * time.Minute, // the longest lives take half a minute

@@ -199,7 +199,9 @@ func TestLargeDisputeOutlastsRestartsAndAnAbsence(t *testing.T) {
 	withSnapshots(t, stateOptions{peers: 3, keep: 1, lifetime: 20}, func(t *testing.T, w *stateNetwork) {
 		const orderer, right = 0, 1
 		w.prunedPeriods()
-		w.reconfigure(2, func(c *node.Config) { c.App = nil })
+		w.down(2)
+		testkit.Must(repair.Reset(w.configs[2].Dir, "results", "snapshots")) // with these it would keep all blocks
+		w.up(2, func(c *node.Config) { c.App = nil })
 		faulty := w.spoil(orderer)
 		w.awaitObjection(orderer)
 		w.awaitObjection(right)

@@ -95,7 +95,7 @@ func TestWrongResultsAreRestoredOnlyWithTheirVerdicts(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(p.dir, name), []byte("2\n"), 0o644))
 	}
 	p.update("")
-	p.wantRestored("1a 2a 5a 6a contradicted disputed diverged refused unreadable")
+	p.wantRestored("1a 2a 5a 6a contradicted disputed diverged refused")
 
 	p.execute("b", 2, 5, 6)
 	must(t, p.store.Prune(5))

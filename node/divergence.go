@@ -150,6 +150,12 @@ func (c *stateComparison) replicas() divergence.Network {
 		IsOutdated: c.results.Next() > state.Tip.Height+1,
 	}
 
+	known := c.host.Members()
+	isAlive := map[wire.PeerID]bool{}
+	for _, m := range known {
+		isAlive[m.Peer] = m.State == membership.Alive.String()
+	}
+
 	listed := map[wire.PeerID]bool{c.host.ID(): true}
 	add := func(p wire.PeerID, isOrderer bool) {
 		if !listed[p] {
@@ -158,6 +164,7 @@ func (c *stateComparison) replicas() divergence.Network {
 			network.Members = append(network.Members, divergence.Member{
 				Peer: string(p), Claim: cmp.Or(tags[resultsTag], tags[stateTag]), Orderer: isOrderer,
 				Confirmation: tags[confirmedTag], Origin: tags[originTag],
+				IsGone: !isAlive[p],
 			})
 		}
 	}
@@ -170,7 +177,7 @@ func (c *stateComparison) replicas() divergence.Network {
 		}
 		return network
 	}
-	for _, m := range c.host.Members() {
+	for _, m := range known {
 		if m.State != membership.Tentative.String() {
 			add(m.Peer, false)
 		}

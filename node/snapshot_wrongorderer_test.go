@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -295,4 +296,38 @@ func TestLargeCopyOfOneBlockIsNoSecondOpinion(t *testing.T) {
 			t.Errorf("the right replica is told: %v", err)
 		}
 	})
+}
+
+func TestLargeNewcomerCopiesNoDisputedStateWhileTheObjectorIsDown(t *testing.T) {
+	withSnapshots(t, stateOptions{peers: 2}, func(t *testing.T, w *stateNetwork) {
+		w.certifyWrongState(func(uint64) {})
+		w.awaitObjection(0)
+		w.down(1)
+		w.awaitStateOf(w.newcomer(asBefore), 1)
+	})
+}
+
+func TestLargeObjectionOfAMemberThatHasLeftCanBeDropped(t *testing.T) {
+	for _, listed := range []bool{true, false} {
+		var tight atomic.Bool
+		node.FillSnapshotDisk(t, 100<<20, tight.Load)
+		withSnapshots(t, stateOptions{peers: 4, keep: 1}, func(t *testing.T, w *stateNetwork) {
+			if listed {
+				w.listMembers()
+			}
+			w.prunedPeriods()
+			w.reconfigure(3, func(c *node.Config) { c.App = nil })
+			w.spoil(2)
+			w.awaitObjection(0)
+			w.awaitObjection(1)
+			w.down(2)
+			time.Sleep(time.Minute)
+			w.down(0)
+			testkit.Must(repair.Reset(w.configs[0].Dir, "verdict"))
+			w.up(0, asBefore)
+			w.awaitReadyAt(0)
+			tight.Store(true)
+			w.awaitOnlySnapshot(1, w.nextPeriod())
+		})
+	}
 }

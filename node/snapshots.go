@@ -55,7 +55,7 @@ func openSnapshots(n *Node) error {
 		IsStranded:     n.catchup.isStranded,
 		LaterState:     n.driver.LaterState,
 		IsShortOfRoom:  func() bool { return n.checkSnapshotSpace(dir, math.MaxInt64) != nil },
-		UnreadableFile: n.path(filepath.Join(homefile.Results, homefile.Unreadable)),
+		UnreadableFile: filepath.Join(dir, homefile.Unreadable),
 		Objectors:      n.comparison.objectors,
 		Backfilled:     func() uint64 { return n.driver.Backfill().Height },
 		Logger:         n.log,

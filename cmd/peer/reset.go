@@ -20,9 +20,8 @@ func resetCommand() *cobra.Command {
 		Long: `Rename parts of a stopped peer's home, when its status or the manual asks for that:
 
   results          the results of executed blocks, including the verdict
-  verdict          the records of differing replicas, and of a failed replay or restore
-  snapshots        all snapshots of the state, and the record of an incomplete restore,
-                   after which you must reset the application too
+  verdict          the records of differing replicas, and of a refused replay
+  snapshots        all snapshots of the state, and the record that one could not be restored
   snapshots/NAME   one snapshot, by the name of its directory
 
 The command deletes nothing, and does not touch the application's own state. For the ledger, use

@@ -102,6 +102,8 @@ func (all *Lines) addSnapshots(s *apipb.AppSnapshots) {
 		cause := cmp.Or(s.Problem, join(missing), "the newest is not finished")
 		all.add(Warn, topic, tried, fmt.Sprintf("the last %d periods have no certificate: %s", s.Uncertified, cause),
 			fmt.Sprintf("correct that; the orderers need this release, the same application, and snapshot_interval = %q", time.Duration(s.Interval)))
+	case s.GetHeight() > 0 && s.Problem != "":
+		all.add(Warn, topic, tried, s.Problem, "correct that, or the ledger grows")
 	case s.GetHeight() > 0:
 		all.pass(topic, tried, fmt.Sprintf("height %d is certified", s.Height))
 	}

@@ -13,10 +13,8 @@ func entriesOf(part string) (entries []string) {
 	part = strings.TrimSuffix(part, "/")
 	isOneSnapshot := path.Dir(part) == homefile.Snapshots && part == path.Clean(part)
 	switch {
-	case part == homefile.Results, isOneSnapshot:
+	case part == homefile.Results, part == homefile.Snapshots, isOneSnapshot:
 		entries = []string{part}
-	case part == homefile.Snapshots:
-		entries = []string{part, homefile.Restoring}
 	case part == "verdict":
 		for _, name := range homefile.Verdicts {
 			entries = append(entries, path.Join(homefile.Results, name))

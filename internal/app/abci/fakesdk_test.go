@@ -93,6 +93,14 @@ func (f *FakeSDK) Crash() {
 	f.process = &sdkProcess{}
 }
 
+// Restoring returns the height of the snapshot whose first chunk it has got, or 0. It is called from within a Fault.
+func (f *FakeSDK) Restoring() uint64 {
+	if f.process.restoring == nil {
+		return 0
+	}
+	return f.process.restoring.height
+}
+
 // Reset starts another process with an empty directory.
 func (f *FakeSDK) Reset() {
 	defer f.enter()()

@@ -58,6 +58,7 @@ type Member struct {
 	Peer    string
 	Claim   string // "": it has published none
 	Orderer bool
+	IsGone  bool // it is not known to be alive, so its claim may be old
 	// Confirmation is what it has published of its own Verdict.
 	Confirmation string
 	// Origin is its Claim of the last state that it has restored or copied, and not computed; "": there is none.

@@ -41,7 +41,7 @@ func (c *Core) standingObjections(n Network) Objections {
 		switch {
 		case agrees, m.Confirmation == withdrawn:
 			delete(standing, m.Peer)
-		case hasOtherHash && !hasObjected && hasRoom:
+		case hasOtherHash && !hasObjected && hasRoom && !m.IsGone: // otherwise no operator could drop it
 			standing[m.Peer] = last.height
 		}
 	}

@@ -37,6 +37,11 @@ func (r *Runner) restoreIfNeeded(ctx context.Context, state app.State) (app.Stat
 	isTrusted := state.Height > 0 && state.Height == r.cfg.Trust
 	mayBePartial := m.covers(state.Height) && !isTrusted
 
+	// The operator has taken the steps of errIncomplete.
+	if mayBePartial && state.Height == 0 && r.snapshots.PrefersReplay && r.snapshots.Keeper.IsEmpty() {
+		return state, nil
+	}
+
 	switch takes := r.takesSnapshot(state); {
 	case takes && r.needsSnapshot(state):
 	case !mayBePartial:
@@ -80,9 +85,8 @@ func (r *Runner) needsSnapshot(state app.State) bool {
 		return lacksNextBlock || !r.snapshots.PrefersReplay
 	}
 
-	isInDoubt := r.Diverged() != nil || r.snapshots.Keeper.IsDisputed()
-	mayBePutBack := r.marker.read() != nil
-	if !lacksNextBlock || isInDoubt || mayBePutBack {
+	isInDoubt := r.Diverged() != nil || r.snapshots.Keeper.Distrust() != nil
+	if !lacksNextBlock || isInDoubt {
 		return false
 	}
 
@@ -116,13 +120,11 @@ func (r *Runner) continueRound(ctx context.Context, state app.State, mayBePartia
 			return state, errRestarted
 		}
 		if err != nil {
-			if r.rounds.failure != nil {
-				r.snapshots.Keeper.GaveUp(r.rounds.failure)
-			}
 			r.rounds.end(err)
 			return state, r.marker.removeIfEmpty(ctx, state)
 		}
 
+		wasWhole := r.marker.read() == nil
 		restored, err := r.restore(ctx, state, snapshot)
 		if err == nil {
 			return restored, nil
@@ -130,7 +132,7 @@ func (r *Runner) continueRound(ctx context.Context, state app.State, mayBePartia
 		if ctx.Err() != nil { // the operator may have given up on a restore that hangs
 			return state, errors.Join(err, r.marker.addFailure(r.calls))
 		}
-		if state, err = r.afterFailure(ctx, snapshot, err); err != nil {
+		if state, err = r.afterFailure(ctx, snapshot, err, wasWhole); err != nil {
 			return state, err
 		}
 	}
@@ -151,7 +153,13 @@ func (r *Runner) needOf(state app.State, mayBePartial bool) Need {
 }
 
 // afterFailure records a failed attempt. It returns the state that the attempt has left, if another snapshot may replace that.
-func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot, failure error) (app.State, error) {
+// WasWhole means that there was no marker before the attempt.
+func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot, failure error, wasWhole bool) (app.State, error) {
+	if wasWhole && errors.Is(failure, transfer.ErrRejected) {
+		if err := r.marker.remove(); err != nil {
+			return app.State{}, err
+		}
+	}
 	state, err := r.info(ctx)
 
 	// If the application has ended, somebody may have killed it. Only a repetition points to the snapshot.
@@ -162,7 +170,10 @@ func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot,
 
 	r.rounds.failed = append(r.rounds.failed, snapshot.Hash)
 	r.rounds.failure = cmp.Or(r.rounds.failure, failure)
-	r.snapshots.Keeper.Restored(snapshot.Hash, failure)
+
+	// An ABCI application also refuses a good snapshot if it holds chunks of an earlier attempt.
+	needsReset := r.support() == transfer.OwnHeights && wasWhole && !errors.Is(failure, transfer.ErrRejected)
+	r.snapshots.Keeper.NotRestored(snapshot, failure, needsReset)
 	if err := r.marker.addFailure(ctx); err != nil {
 		return state, err
 	}
@@ -197,15 +208,11 @@ func (r *Runner) restore(ctx context.Context, old app.State, snapshot *snapshots
 	r.reportProgress("it waits for the Write of an earlier snapshot: restart the application unless that returns")
 	r.captures.end()
 
-	wasWhole := r.marker.read() == nil
 	begun := time.Now()
 	if err := r.marker.addAttempt(ctx, old, snapshot.Manifest); err != nil {
 		return app.State{}, err
 	}
 	if err := r.apply(ctx, snapshot); err != nil {
-		if errors.Is(err, transfer.ErrRejected) && wasWhole {
-			err = errors.Join(err, r.marker.remove())
-		}
 		return app.State{}, fmt.Errorf("restoring the snapshot at height %d: %w", snapshot.Height(), err)
 	}
 
@@ -222,7 +229,7 @@ func (r *Runner) restore(ctx context.Context, old app.State, snapshot *snapshots
 	if err := r.recordRestored(ctx, want); err != nil {
 		return state, err
 	}
-	r.snapshots.Keeper.Restored(snapshot.Hash, nil)
+	r.snapshots.Keeper.Restored(snapshot)
 	r.cfg.Logger.Info("state restored", "height", want.Height, "manifest", snapshot.Hash, "took", time.Since(begun).Round(time.Millisecond))
 	return state, r.marker.remove()
 }

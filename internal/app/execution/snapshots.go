@@ -18,11 +18,14 @@ type Snapshots interface {
 	HoldsReplacement() bool
 	// NewestCertified returns the height of the newest snapshot that an empty application could restore from this disk, or 0.
 	NewestCertified() uint64
-	// IsDisputed reports whether the only orderer has computed another state than this replica, so that its snapshots may be wrong.
-	IsDisputed() bool
-	// Restored is told how the application has fared with a snapshot. GaveUp is told that it could restore none, and why.
-	Restored(manifest block.ID, err error)
-	GaveUp(err error)
+	// IsEmpty reports whether the node has stored no snapshot at all.
+	IsEmpty() bool
+	// Distrust returns an error if later snapshots may be wrong or unreadable, so that they replace neither blocks nor a state.
+	Distrust() error
+	// Restored and NotRestored are told how the application has fared with a snapshot. NeedsReset means that the attempt has spoiled
+	// an application which can take no other snapshot now.
+	Restored(s *snapshots.Snapshot)
+	NotRestored(s *snapshots.Snapshot, err error, needsReset bool)
 	// IsDue reports whether a committed state is to be captured.
 	IsDue(state certificate.State) bool
 	// MayBeginPeriod reports whether a block may be the first of its period, so that peers capture its state.

@@ -36,9 +36,13 @@ func errObjection(member block.PublicKey, height uint64) error {
 	return fmt.Errorf("member %s has computed another state than the only orderer, at or below block %d", genesis.PeerID(member), height)
 }
 
-// IsDisputed implements execution.Snapshots.
-func (k *Keeper) IsDisputed() bool {
-	return slices.ContainsFunc(k.cfg.Objectors(), k.rules().IsOrderer)
+// isDisputed reports whether an objection stands between the only orderer and another replica, and this peer is one of the two.
+func (k *Keeper) isDisputed() bool {
+	objectors := k.cfg.Objectors()
+	if k.certifiesAlone() {
+		return len(objectors) > 0
+	}
+	return slices.ContainsFunc(objectors, k.rules().IsOrderer)
 }
 
 // dissentFromOwn is dissent for a state that this replica has just computed. Earlier objections count too.

@@ -37,12 +37,14 @@ type search struct {
 
 func (k *Keeper) newSearch(need execution.Need) *search {
 	hasDiverged := k.cfg.Runner.Diverged() != nil
+	failed := cmp.Or(k.failed.Load(), &failedRestore{})
 	return &search{Keeper: k, need: need, hasDiverged: hasDiverged, choice: choice{
 		above:        need.Above,
 		below:        need.Below,
 		vouched:      k.cfg.Vouched,
 		rejected:     need.Rejected,
-		doubtsOwn:    hasDiverged || need.IsRepeated,
+		avoided:      failed.Avoided,
+		doubtsOwn:    hasDiverged || need.IsRepeated || failed.Avoided != "",
 		needsWitness: hasDiverged && k.certifiesAlone(),
 		tried:        map[optionKey]bool{},
 		failures:     map[block.PublicKey]int{},

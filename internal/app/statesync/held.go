@@ -61,7 +61,7 @@ func (k *Keeper) usable() []*snapshots.Snapshot {
 // so that a snapshot outlives the orderers that have made it.
 func (k *Keeper) signatures(s *snapshots.Snapshot) certificate.Signatures {
 	signatures := certificate.Signatures{}
-	if k.certifiesAlone() && !k.wasCertified(s) { // the members have not been asked yet, or one objects
+	if k.certifiesAlone() && (!k.wasCertified(s) || k.isDisputed()) { // the members have not been asked yet, or one objects
 		return signatures
 	}
 
@@ -98,11 +98,15 @@ func (h holder) Offers() (offers []exchange.Offer, _ error) {
 
 // dependable returns the snapshots that replace the blocks below them, the newest first.
 func (k *Keeper) dependable() []*snapshots.Snapshot {
-	failed := k.unreadable.get()
+	failed := k.failed.Load()
 	return slices.DeleteFunc(k.usable(), func(s *snapshots.Snapshot) bool {
-		return !k.wasCertified(s) || failed.All != "" || failed.includes(s.Hash)
+		mayBeUnreadable := failed != nil && !failed.reliesOn(s)
+		return !k.wasCertified(s) || mayBeUnreadable
 	})
 }
+
+// IsEmpty implements execution.Snapshots.
+func (k *Keeper) IsEmpty() bool { return len(k.cfg.Store.All()) == 0 }
 
 // NewestCertified implements execution.Snapshots.
 func (k *Keeper) NewestCertified() uint64 {
@@ -145,11 +149,12 @@ func (k *Keeper) removeObsolete() {
 		case state.Height > k.cfg.Ledger.Tip().Height: // the ledger will show whether it is of this chain
 		case k.isAbandoned(state), k.isContradicted(state):
 			k.remove(s)
+		case k.failed.Load().reliesOn(s):
 		case hasComplete && (certified >= keptCertified || !k.wasCertified(s)):
 			k.remove(s)
 		case k.wasCertified(s):
 			certified++
-			hasComplete = hasComplete || (s.IsComplete() && !k.unreadable.get().includes(s.Hash))
+			hasComplete = hasComplete || s.IsComplete()
 		}
 	}
 }

@@ -35,7 +35,7 @@ type Config struct {
 	Ledger *ledger.Ledger
 	Store  *snapshots.Store
 	Peers  exchange.Peers
-	// UnreadableFile is the path of a file that remembers failed restores.
+	// UnreadableFile is the path of a file that remembers a failed restore.
 	UnreadableFile string
 	// Interval is the length of a period. With zero, the keeper only serves and restores the snapshots that it has.
 	Interval time.Duration
@@ -58,10 +58,10 @@ type Config struct {
 
 // Keeper looks after a peer's snapshots. It implements execution.Snapshots, and is safe for concurrent use.
 type Keeper struct {
-	cfg        Config
-	tracker    tracker
-	counted    periodCount
-	unreadable unreadable
+	cfg     Config
+	tracker tracker
+	counted periodCount
+	failed  atomic.Pointer[failedRestore] // nil: none
 
 	started     time.Time
 	startHeight uint64 // of the ledger at that time
@@ -80,7 +80,6 @@ const pollInterval = time.Second
 // New returns a keeper.
 func New(cfg Config) *Keeper {
 	k := &Keeper{
-		unreadable:  unreadable{path: cfg.UnreadableFile},
 		cfg:         cfg,
 		tracker:     tracker{log: cfg.Logger},
 		started:     time.Now(),
@@ -88,7 +87,7 @@ func New(cfg Config) *Keeper {
 		fetching:    make(chan struct{}, 1),
 		taken:       make(chan struct{}, 1),
 	}
-	k.unreadable.load()
+	k.failed.Store(readFailedRestore(cfg.UnreadableFile))
 	return k
 }
 

@@ -10,8 +10,7 @@ func (k *Keeper) MakeRoom(ctx context.Context) {
 		return
 	}
 
-	isDisputed := len(k.cfg.Objectors()) > 0
-	if isDisputed || k.cfg.Runner.Diverged() != nil || kept[0].Verify(ctx) != nil {
+	if k.isDisputed() || k.cfg.Runner.Diverged() != nil || kept[0].Verify(ctx) != nil {
 		return
 	}
 

@@ -52,7 +52,7 @@ func (k *Keeper) Status() Status {
 	status.Uncertified = k.uncertified()
 	k.tracker.fill(&status)
 	if k.isOn() && status.Problem == nil {
-		status.Problem = k.unreadable.get().problem()
+		status.Problem = k.failed.Load().problem()
 	}
 
 	isWorking := k.isOn() && status.Problem == nil && k.cfg.Runner.Unavailable() == nil

@@ -2,6 +2,8 @@ package statesync
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"grapevine/internal/app/execution"
@@ -23,8 +25,8 @@ func (k *Keeper) fetchReplacements(ctx context.Context) {
 			continue
 		}
 
-		if k.IsDisputed() {
-			k.tracker.stranded("the only orderer has computed another state than this replica: " + disputeRemedy)
+		if err := k.Distrust(); err != nil {
+			k.tracker.stranded(err.Error())
 			continue
 		}
 
@@ -43,10 +45,25 @@ func (k *Keeper) fetchReplacements(ctx context.Context) {
 	}
 }
 
+// Distrust implements execution.Snapshots.
+func (k *Keeper) Distrust() error {
+	if k.isDisputed() {
+		return errors.New("the only orderer has computed another state than this replica: " + disputeRemedy)
+	}
+	if failed := k.failed.Load(); failed != nil {
+		return fmt.Errorf("a restore has failed (%s), so the program must be able to read a snapshot first: "+
+			"then stop the peer, run peer ledger reset, and reset the application by moving its state aside", failed.Error)
+	}
+	return nil
+}
+
 // HoldsReplacement implements execution.Snapshots.
 func (k *Keeper) HoldsReplacement() bool {
 	s := k.replacement.Load()
-	return s != nil && s.Height() > k.cfg.Ledger.Tip().Height && s.IsComplete() && k.cfg.Store.Find(s.Hash) == s
+	if s == nil || k.Distrust() != nil {
+		return false
+	}
+	return s.Height() > k.cfg.Ledger.Tip().Height && s.IsComplete() && k.cfg.Store.Find(s.Hash) == s
 }
 
 // Stranded says why a stranded ledger keeps its blocks, or is nil.

@@ -104,6 +104,6 @@ func (t *tracker) fill(status *Status) {
 	status.Problem = t.failure
 	if t.lacking == status.Candidate {
 		status.Missing = t.missing
-		status.Problem = cmp.Or(t.failure, t.dispute)
+		status.Problem = cmp.Or(t.dispute, t.failure)
 	}
 }

@@ -2,103 +2,108 @@ package statesync
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
-	"slices"
-	"sync"
 
-	"grapevine/block"
 	"grapevine/durable"
-	"grapevine/internal/app/exchange"
+	"grapevine/internal/app/snapshots"
+	"grapevine/internal/files/diskwatch"
 )
 
-// failedRestores says which snapshots the application could not restore. They replace no blocks, also after a restart.
-type failedRestores struct {
-	// Manifests are the hashes of the last such snapshots.
-	Manifests []string `json:"manifests"`
-	// All is the error if none has worked. Later snapshots then count as unreadable too, until a restore succeeds.
-	All string `json:"all,omitempty"`
+// failedRestore records that the application could not restore a snapshot. It is immutable.
+//
+// The cause may affect all later snapshots too. So until one of that height or above is restored, a snapshot replaces blocks or a
+// state only if it is known to be readable.
+type failedRestore struct {
+	Height uint64 `json:"height"`
+	Error  string `json:"error"`
+	// Readable is the manifest's hash of an earlier snapshot that has been restored instead.
+	Readable string `json:"readable,omitempty"`
+	// Avoided is that of a snapshot which is tried last, since each attempt costs the operator a reset.
+	Avoided string `json:"avoided,omitempty"`
 }
 
-// unreadable keeps the failed restores in a file.
-type unreadable struct {
-	path string
-
-	mu     sync.Mutex
-	failed failedRestores
-}
-
-// load reads the file. One that is damaged casts doubt on all snapshots.
-func (u *unreadable) load() {
-	raw, err := os.ReadFile(u.path)
-	if err == nil {
-		err = json.Unmarshal(raw, &u.failed)
-	}
-	if err != nil && !os.IsNotExist(err) {
-		u.failed.All = fmt.Sprintf("reading %s: %v", u.path, err)
-	}
-}
-
-func (u *unreadable) get() failedRestores {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.failed
-}
-
-// set replaces the failed restores. Only the runner's loop calls it.
-func (u *unreadable) set(next failedRestores) error {
-	u.mu.Lock()
-	last := u.failed
-	u.failed = next
-	u.mu.Unlock()
-	if last.All == next.All && slices.Equal(last.Manifests, next.Manifests) {
+// readFailedRestore returns nil if there is no such file. One that is damaged counts as a failure.
+func readFailedRestore(path string) *failedRestore {
+	raw, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 
-	raw, err := json.Marshal(next)
+	var f failedRestore
+	if err == nil {
+		err = json.Unmarshal(raw, &f)
+	}
+	if err != nil {
+		return &failedRestore{Error: fmt.Sprintf("reading %s: %v", path, err)}
+	}
+	return &f
+}
+
+// writeFailedRestore stores a failure, or removes the file if f is nil.
+func writeFailedRestore(path string, f *failedRestore) error {
+	if f == nil {
+		return diskwatch.RemoveAll(path)
+	}
+	raw, err := json.Marshal(f)
 	if err != nil {
 		return err
 	}
-	return durable.Replace(u.path, raw, 0o644)
+	return durable.Replace(path, raw, 0o644)
 }
 
-func (f failedRestores) includes(manifest block.ID) bool {
-	return slices.Contains(f.Manifests, manifest.String())
+// reliesOn reports whether there is a failure, and a snapshot is the one that is known to be readable.
+func (f *failedRestore) reliesOn(s *snapshots.Snapshot) bool {
+	return f != nil && f.Readable == s.Hash.String()
 }
 
-// problem returns why the peer prunes nothing, or nil.
-func (f failedRestores) problem() error {
-	if f.All == "" {
+// problem returns why the peer does not prune, or nil.
+func (f *failedRestore) problem() error {
+	if f == nil {
 		return nil
 	}
-	return fmt.Errorf("the application could restore no snapshot, so the peer prunes nothing until a restore succeeds: %s: "+
-		"correct the program, wait for its next certified snapshot, and rehearse a restore", f.All)
+	return fmt.Errorf("a restore has failed, so pruning has stopped: %s: correct the program, "+
+		"wait for its next certified snapshot, and rehearse a restore", f.Error)
 }
 
 // Restored implements execution.Snapshots.
-func (k *Keeper) Restored(manifest block.ID, err error) {
-	failed := k.unreadable.get()
-	switch {
-	case err == nil:
-		isRestored := func(hash string) bool { return hash == manifest.String() }
-		failed = failedRestores{Manifests: slices.DeleteFunc(slices.Clone(failed.Manifests), isRestored)}
-	case !failed.includes(manifest):
-		k.cfg.Logger.Warn("the application cannot restore a snapshot", "err", err)
-		earlier := failed.Manifests[:min(len(failed.Manifests), exchange.MaxOffers)]
-		failed.Manifests = append([]string{manifest.String()}, earlier...)
+func (k *Keeper) Restored(s *snapshots.Snapshot) {
+	switch last := k.failed.Load(); {
+	case last == nil:
+	case s.Height() >= last.Height:
+		k.setFailed(nil)
+	default:
+		next := *last
+		next.Readable = s.Hash.String()
+		k.setFailed(&next)
 	}
-	k.setFailedRestores(failed)
 }
 
-// GaveUp implements execution.Snapshots.
-func (k *Keeper) GaveUp(err error) {
-	failed := k.unreadable.get()
-	failed.All = err.Error()
-	k.setFailedRestores(failed)
+// NotRestored implements execution.Snapshots.
+func (k *Keeper) NotRestored(s *snapshots.Snapshot, err error, needsReset bool) {
+	var last failedRestore
+	if stored := k.failed.Load(); stored != nil {
+		last = *stored
+	}
+
+	next := last
+	if s.Height() > last.Height {
+		k.cfg.Logger.Warn("the application cannot restore a snapshot", "err", err)
+		next.Height, next.Error = s.Height(), err.Error()
+	}
+	if needsReset {
+		next.Avoided = s.Hash.String()
+	}
+	if next != last {
+		k.setFailed(&next)
+	}
 }
 
-func (k *Keeper) setFailedRestores(failed failedRestores) {
-	if err := k.unreadable.set(failed); err != nil {
+func (k *Keeper) setFailed(f *failedRestore) {
+	k.failed.Store(f)
+	if err := writeFailedRestore(k.cfg.UnreadableFile, f); err != nil {
 		k.tracker.failed(err)
 	}
 }

@@ -57,11 +57,13 @@ const (
 	Contradicted = "contradicted"
 	Refused      = "refused"
 	Disputed     = "disputed"
-	Unreadable   = "unreadable"
 )
 
 // Verdicts lists those files.
-var Verdicts = []string{Contradicted, Disputed, Diverged, Refused, Unreadable}
+var Verdicts = []string{Contradicted, Disputed, Diverged, Refused}
+
+// Unreadable is the file in the directory Snapshots that records a failed restore.
+const Unreadable = "unreadable"
 
 // SegmentSuffix ends the names of the files in the directory Journal.
 const SegmentSuffix = ".journal"

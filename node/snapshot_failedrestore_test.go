@@ -172,3 +172,14 @@ func TestLargePruningNewcomerThatCanReadNoSnapshotReplays(t *testing.T) {
 		w.awaitStateOf(n, 0)
 	})
 }
+
+func TestLargeFailedRestoreDoesNotHideThatAFlagRulesOutOtherSnapshots(t *testing.T) {
+	withSnapshots(t, prunedPair, func(_ *testing.T, w *stateNetwork) {
+		older, newer := w.prunedPeriods()
+		w.reset(1, func(c *node.Config) { c.App, c.AppTrust = failingAt{w.apps[1], older, new(atomic.Int64)}, newer })
+		w.awaitProblem(1, time.Minute, "omit the flag")
+
+		w.reconfigure(1, func(c *node.Config) { c.AppTrust = 0 })
+		w.awaitEqualStates()
+	})
+}

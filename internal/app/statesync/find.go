@@ -196,12 +196,12 @@ func (s *search) mayFindEarlier() bool {
 // errNone says why no option will do. It names no manifest, since an operator must not vouch for what some member claims.
 func (s *search) errNone(options []*option, rules *chain.Rules) error {
 	switch {
-	case len(s.need.Rejected) > 0:
-		return errors.New("the peer has found no other snapshot to try")
 	case s.need.Below > 0:
 		return fmt.Errorf("--app-trust asks for a replay of block %d, and there is no snapshot below it: omit the flag to use a later one", s.need.Below)
 	case s.choice.needsWitness:
 		return errors.New("no other member holds a snapshot that this orderer has certified")
+	case len(options) == 0 && len(s.need.Rejected) > 0:
+		return errors.New("the peer has found no other snapshot to try")
 	case len(options) == 0:
 		return errors.New("no member offers a snapshot: check snapshot_interval and the status of the other peers")
 	}

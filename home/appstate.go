@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"grapevine/internal/app/snapshots"
+	"grapevine/internal/app/statesync"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/text/errkind"
 )
@@ -49,7 +50,7 @@ func (b *backup) addSnapshot(ctx context.Context, m *manifest, blocks archivedCh
 	b.search.damage = damage
 	candidates := slices.DeleteFunc(store.All(), func(s *snapshots.Snapshot) bool { return s.Signed().At == 0 })
 
-	for _, s := range candidates {
+	for _, s := range b.preferReadable(candidates) {
 		path := snapshotPath(b.peer.Dir, s.Height(), s.Hash.String())
 		switch err := b.saveSnapshot(ctx, s, blocks); {
 		case err == nil:
@@ -71,6 +72,26 @@ func (b *backup) addSnapshot(ctx context.Context, m *manifest, blocks archivedCh
 		}
 	}
 	return b.keepLastSnapshot(ctx, m, blocks)
+}
+
+// preferReadable returns the snapshots that the backup may take. After a failed restore, an untried one replaces neither the
+// snapshot that has worked nor that of the last backup.
+func (b *backup) preferReadable(candidates []*snapshots.Snapshot) []*snapshots.Snapshot {
+	readable, hasFailed := statesync.KnownReadable(filepath.Join(b.peer.Dir, homefile.Snapshots, homefile.Unreadable))
+	if !hasFailed {
+		return candidates
+	}
+	b.warnings = append(b.warnings, "a restore has failed at this peer, so its newer snapshots may be unreadable: see peer status")
+
+	for _, s := range candidates {
+		if s.Hash.String() == readable {
+			return []*snapshots.Snapshot{s}
+		}
+	}
+	if b.last != nil && b.last.Snapshot != "" {
+		return nil
+	}
+	return candidates
 }
 
 // saveSnapshot copies one of the peer's snapshots, unless the backup has an intact copy.

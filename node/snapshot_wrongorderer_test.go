@@ -206,6 +206,7 @@ func TestLargeDisputeOutlastsRestartsAndAnAbsence(t *testing.T) {
 		faulty := w.spoil(orderer)
 		w.awaitObjection(orderer)
 		w.awaitObjection(right)
+		w.awaitSnapshotProblem(right, "keep all states")
 
 		w.down(right)
 		w.reconfigure(orderer, asBefore)

@@ -51,6 +51,9 @@ func (k *Keeper) Status() Status {
 
 	status.Uncertified = k.uncertified()
 	k.tracker.fill(&status)
+	if status.Problem == nil && k.isDisputed() && !k.certifiesAlone() {
+		status.Problem = k.Distrust()
+	}
 	if k.isOn() && status.Problem == nil {
 		status.Problem = k.failed.Load().problem()
 	}

@@ -42,6 +42,16 @@ func readFailedRestore(path string) *failedRestore {
 	return &f
 }
 
+// KnownReadable reports whether a file records a failed restore. It then also returns the manifest's hash of the snapshot that has
+// worked instead, or "".
+func KnownReadable(path string) (manifest string, hasFailed bool) {
+	f := readFailedRestore(path)
+	if f == nil {
+		return "", false
+	}
+	return f.Readable, true
+}
+
 // writeFailedRestore stores a failure, or removes the file if f is nil.
 func writeFailedRestore(path string, f *failedRestore) error {
 	if f == nil {

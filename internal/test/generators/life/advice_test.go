@@ -53,8 +53,8 @@ var remedies = []remedy{
 	{"mend Restore", regexp.MustCompile(`the program must be able to read a snapshot`), (*peer).mendRestore},
 	{"import an archive", regexp.MustCompile(`import an archive`), (*peer).importChain},
 	{"copy a state", regexp.MustCompile(`a copy of another peer's state`), (*peer).copyState},
-	{"reset the application", regexp.MustCompile(`(correct the program, and )?reset the application`), (*peer).resetAsAdvised},
 	{"omit the flags", regexp.MustCompile(`omit the flag|if the network has them, set snapshot_interval`), (*peer).omitFlags},
+	{"reset the application", regexp.MustCompile(`(correct the program, and )?reset the application`), (*peer).resetAsAdvised},
 }
 
 var (

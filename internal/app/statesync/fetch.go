@@ -42,7 +42,7 @@ func (s *search) fetch(ctx context.Context, o *option, state *chain.State) (*sna
 	return s.store(ctx, o, m, state)
 }
 
-// store adds an option to the store, and completes it.
+// store saves the manifest and the certificate of a snapshot, and downloads its missing chunks.
 func (s *search) store(ctx context.Context, o *option, m *certificate.Manifest, state *chain.State) (_ *snapshots.Snapshot, err error) {
 	select {
 	case s.fetching <- struct{}{}:

@@ -111,7 +111,7 @@ func record[N Number](t testing.TB, what string, value, bound N, r rule) {
 	}
 }
 
-// add adds a value to the figure with the name, which begins as the empty one.
+// add appends a value to the named figure. The first call for a name creates that figure from empty.
 func (c *figures) add(name string, empty figure, value float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

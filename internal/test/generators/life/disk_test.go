@@ -13,7 +13,7 @@ import (
 const (
 	// snapshotBytes is about the size of a snapshot.
 	snapshotBytes = 20 << 10
-	// tightRoom is less than the margin that large snapshots leave. It holds thousands of these, so no operator has to act.
+	// tightRoom is less than the margin that large snapshots leave. The small ones of these tests still fit, so no operator has to act.
 	tightRoom = 100 << 20
 	// ampleRoom is the room on all other disks.
 	ampleRoom = 100 << 30

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/text/amount"
 	"grapevine/testnet/events"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/packets"
@@ -101,7 +102,7 @@ func (f *flags) table(worlds []string) []override {
 			func(s *scenario.Scenario) { s.Link.Up, s.Link.Down = f.up, f.down }},
 		{"latency", &f.latency, "one-way latency between two peers, such as 50ms; regions can override it",
 			func(s *scenario.Scenario) { s.Link.Latency = f.latency }},
-		{"loss", shareValue{to: &f.loss}, "share of packets that are lost, from 0 to 1; a class of peers can override it",
+		{"loss", shareValue{to: &f.loss}, "share of packets that are lost, such as 0.01 or 1%; a class of peers can override it",
 			func(s *scenario.Scenario) { s.Link.Loss = f.loss }},
 		{"dead", shareValue{to: &f.dead, lessThan1: true}, "share of peers that crash just before the first block and never restart, from 0 to less than 1",
 			func(s *scenario.Scenario) {
@@ -280,13 +281,13 @@ func (v shareValue) String() string { return strconv.FormatFloat(*v.to, 'g', -1,
 func (v shareValue) Type() string   { return "share" }
 
 func (v shareValue) Set(s string) error {
-	f, err := strconv.ParseFloat(s, 64)
-	isShare := err == nil && f >= 0 && f <= 1 // false for NaN
+	f, err := amount.ParseShare(s)
+	isShare := err == nil
 	switch {
 	case v.lessThan1 && (!isShare || f == 1):
-		return errors.New("want a number from 0 to less than 1")
+		return errors.New("want a number from 0 to less than 1, or a percentage")
 	case !isShare:
-		return errors.New("want a number from 0 to 1")
+		return errors.New("want a number from 0 to 1, or a percentage")
 	}
 	*v.to = f
 	return nil

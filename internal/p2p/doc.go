@@ -3,6 +3,7 @@
 //   - address: the order of published addresses, their fallbacks, and settings that cannot work
 //   - fec: parity for small messages on lossy connections
 //   - libp2phost: hosts and their transports
+//   - link: the model of an emulated link
 //   - penalty: the scores of peers, and when they are refused
 //   - reach: who reaches whom, and the messages that ask for it
 //   - request: the streams on which peers ask each other for signed outcomes and snapshots

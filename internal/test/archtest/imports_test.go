@@ -47,7 +47,7 @@ var cores = []string{
 	"block", "chain", "proof", "coding/code.go", "coding/cap.go", "coding/geometry.go", "coding/tree.go", "p2p/wire", "p2p/membership", "dissemination/message", "dissemination/arrival", "dissemination/effect",
 	"dissemination/deadline", "dissemination/fresh", "dissemination/spread", "dissemination/catchup", "dissemination/observe", "dissemination/protocol", "dissemination/txs", "p2p/pairing.go", "internal/p2p/penalty", "ordering/cutter.go", "ordering/quorum.go", "ordering/raft",
 	"internal/ordering/bft", "internal/ordering/clearance", "internal/ordering/cutting", "internal/dissemination/finality", "internal/dissemination/txpace", "internal/dissemination/txroute", "internal/dissemination/txslice", "internal/app/backlog", "internal/app/divergence", "testnet/baseline/fabric",
-	"internal/dissemination/urgency", "internal/p2p/upkeep", "internal/p2p/fec/meter.go", "internal/p2p/fec/shape.go", "internal/p2p/fec/sender.go", "internal/p2p/fec/receiver.go",
+	"internal/dissemination/urgency", "internal/p2p/link", "internal/p2p/upkeep", "internal/p2p/fec/meter.go", "internal/p2p/fec/shape.go", "internal/p2p/fec/sender.go", "internal/p2p/fec/receiver.go",
 }
 
 // notCore is the only file in a core's directory that is no part of it: it declares an interface of the driver.

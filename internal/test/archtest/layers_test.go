@@ -81,6 +81,7 @@ var exact = map[string]struct{ imports, why string }{
 	"internal/dissemination/txroute":  {"block dissemination/deadline dissemination/message dissemination/txs internal/dissemination/txpace internal/dissemination/txslice p2p/wire", "a core: which way transactions take, no signatures, no pool, no network"},
 	"internal/dissemination/urgency":  {"dissemination/message", "a core: kinds of messages, no network"},
 	"internal/p2p/fec":                {"p2p/wire", "a core: numbers, sizes and times of messages, whatever they say; no network"},
+	"internal/p2p/link":               {"", "a core: sizes and times of packets, no socket"},
 	"internal/p2p/penalty":            {"p2p/wire", "a core: offences and times, no network"},
 	"internal/p2p/upkeep":             {"", "a core: delays and degrees, no network"},
 	"ordering/raft":                   {"block", "a core: headers, signatures and times; no bodies, no network, no disk"},

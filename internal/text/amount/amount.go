@@ -1,4 +1,4 @@
-// Package amount parses and formats sizes and rates with units, such as 64KiB and 50mbit, for flags,
+// Package amount parses and formats sizes, rates and shares, such as 64KiB, 50mbit and 1%, for flags,
 // settings and scenarios.
 //
 // This package is for contributors.
@@ -34,8 +34,13 @@ var (
 		func(a, b string) bool { return a == b }}
 	Rates = Measure{"rate", "bits a second", "500kbit, 50mbit or 1gbit",
 		[]unit{{"gbit", 1e9}, {"mbit", 1e6}, {"kbit", 1e3}, {"bit", 1}},
-		strings.EqualFold}
+		isRateUnit}
 )
+
+// isRateUnit reports whether a text names a unit of rates, as flags write it (mbit) or as results do (Mbit/s).
+func isRateUnit(name, text string) bool {
+	return strings.EqualFold(name, strings.TrimSuffix(text, "/s"))
+}
 
 // maxDigits is the maximum length of a number. No valid amount is longer.
 const maxDigits = 20

@@ -276,7 +276,7 @@ func testnetKill() *cobra.Command {
 	dir := dirFlag(cmd)
 	app := cmd.Flags().Bool("app", false, "kill the peer's application instead")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		i, err := peerToKill(cmd.Context(), *dir, args[0])
+		i, err := peerIn(cmd.Context(), *dir, args[0])
 		if err != nil {
 			return err
 		}
@@ -304,7 +304,7 @@ func testnetStart() *cobra.Command {
 	resetLock := cmd.Flags().Bool("reset-lock", false, "for an orderer whose home is an old copy: see the same flag of peer start")
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long the peer may take to be ready")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		i, err := peerNumber(args[0])
+		i, err := peerIn(cmd.Context(), *dir, args[0])
 		if err != nil {
 			return err
 		}
@@ -321,26 +321,28 @@ func testnetStart() *cobra.Command {
 	return cmd
 }
 
-// peerToKill returns the number of the peer that the argument of peer testnet kill names.
-func peerToKill(ctx context.Context, dir, arg string) (int, error) {
-	if arg != "leader" {
-		return peerNumber(arg)
-	}
+// peerIn is network.peer for the testnet in a directory.
+func peerIn(ctx context.Context, dir, arg string) (int, error) {
 	n, err := openNetwork(dir)
 	if err != nil {
 		return 0, err
 	}
 	defer n.close()
-	return n.leader(ctx)
+	return n.peer(ctx, arg)
 }
 
-// peerNumber parses the number of a testnet's peer.
-func peerNumber(arg string) (int, error) {
-	i, err := strconv.Atoi(arg)
-	if err != nil {
-		return 0, cli.Usagef("peer %q: want the number of a peer, from 0", arg)
+// peer returns the number of the peer that an argument names: 3, peer-3 or leader. All commands of a testnet name peers in this way.
+func (n *network) peer(ctx context.Context, arg string) (int, error) {
+	if arg == "leader" {
+		return n.leader(ctx)
 	}
-	return i, nil
+
+	i, err := strconv.Atoi(strings.TrimPrefix(arg, "peer-"))
+	if err != nil {
+		return 0, cli.Usagef("peer %q: want the number of a peer, from 0, a name such as peer-0, or leader", arg)
+	}
+	_, err = n.Peer(i)
+	return i, testnetError(err)
 }
 
 func testnetDown() *cobra.Command {

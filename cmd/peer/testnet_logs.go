@@ -35,12 +35,9 @@ DIR/peer-0/peer.log and so on.`,
 			return cli.Usagef("--app: the testnet in %s has no applications, so leave the flag out", n.dir)
 		}
 		for _, arg := range args {
-			i, err := peerNumber(arg)
+			i, err := n.peer(cmd.Context(), arg)
 			if err != nil {
 				return err
-			}
-			if _, err := n.Peer(i); err != nil {
-				return testnetError(err)
 			}
 			cfg.Only = append(cfg.Only, i)
 		}

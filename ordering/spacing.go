@@ -12,26 +12,19 @@ import (
 // spacedSchedule holds another schedule back until the network's min_block_interval has passed.
 type spacedSchedule struct {
 	schedule
-	spacing     cutting.Spacing
-	hasInterval bool
-	heldUntil   time.Time // zero: no block is held back
+	spacing   cutting.Spacing
+	heldUntil time.Time // zero: no block is held back
 }
 
 func (s *spacedSchedule) follow(now time.Time, state *chain.State) {
-	interval := state.Rules().MinBlockInterval
-	s.hasInterval = interval > 0
-	s.spacing.Appended(now, state.Tip, interval)
+	s.spacing.Appended(now, state.Tip, state.Rules().MinBlockInterval)
 	s.schedule.follow(now, state)
 }
 
 func (s *spacedSchedule) due(now time.Time, cfg CutterConfig, decided *block.Block) (time.Time, bool) {
-	if s.hasInterval && decided != nil { // the interval is counted only for blocks in the ledger
-		return time.Time{}, false
-	}
-
-	s.heldUntil = time.Time{}
-	if next := s.spacing.NextCut(); now.Before(next) {
-		s.heldUntil = next
+	until, isHeld := s.spacing.Holds(now, decided != nil)
+	s.heldUntil = until
+	if isHeld {
 		return time.Time{}, false
 	}
 	return s.schedule.due(now, cfg, decided)

@@ -40,7 +40,8 @@ func newBFTMember(w *world, o *orderer) *bftMember {
 }
 
 func (m *bftMember) set(w *world) bft.Set {
-	return bft.Set{Orderers: w.orderers.set.Orderers, Start: genesisID}
+	interval := w.plan.Settings.MinBlockInterval.D()
+	return bft.Set{Orderers: w.orderers.set.Orderers, Start: genesisID, Interval: interval, Turn: interval}
 }
 
 // parent returns the last block of the ledger.

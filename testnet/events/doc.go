@@ -6,7 +6,7 @@
 // This package is for people who test networks or study gossip protocols.
 //
 // The network (links.go, flow.go): each peer has an access link with an upload and a download
-// side. The peer's connections share each side by fair queueing. Between two peers there is a
+// side. The peer's connections share each side by fair queueing, or in one drop-tail queue (droptail.go). Between two peers there is a
 // latency, and packets may be lost. A connection has QUIC's pacing, congestion window and
 // retransmission, and datagrams for the pieces of package fec (pieces.go). In large networks the peers take turns
 // within short windows of time (windows.go).

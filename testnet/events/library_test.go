@@ -29,6 +29,7 @@ var enough = map[string]func(*scenario.Scenario){
 	"small":          func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 50, 6 },
 	"slow-peer":      func(s *scenario.Scenario) { s.Load.Blocks = 20 },
 	"txs-slow-peer":  func(s *scenario.Scenario) { s.Load.Blocks = 5 },
+	"three-worlds":   nil, // short-queues
 	"steady":         nil, // laggard
 	"txs-bft":        func(s *scenario.Scenario) { s.Load.Blocks = 4 },
 	"txs-bft-sparse": func(s *scenario.Scenario) { s.Load.Blocks = 3 },

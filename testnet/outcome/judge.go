@@ -275,6 +275,7 @@ func (j *judge) bounds() {
 	}
 	r, c := j.o.Row(), j.plan.Checks
 	j.txBounds(r.Txs)
+	j.rejoinBound(r.Rejoins)
 	for _, part := range bounded(r) {
 		scope := ""
 		if name := part.Part(); name != "" {

@@ -22,6 +22,7 @@ type Row struct {
 	Peers    int    `json:"peers"`
 	Blocks   int    `json:"blocks"`
 	Seed     uint64 `json:"seed"`
+	Ordering string `json:"ordering,omitempty"` // solo, bft or raft; empty in a part
 	// Coverage is the share of expected deliveries that push or shards made. A delivery of a
 	// block is expected at each peer, other than the producer, that ran when the block was made.
 	Coverage Figure `json:"coverage"`
@@ -66,6 +67,8 @@ type Row struct {
 	Txs *TxFigures `json:"txs,omitempty"`
 	// Loads has the same figures for each load, if there are several.
 	Loads []LoadFigures `json:"loads,omitempty"`
+	// Rejoins has an entry for each fault after which peers return while users submit transactions, in order of time.
+	Rejoins []Rejoin `json:"rejoins,omitempty"`
 	// Parts has the figures of each kind of blocks at each class of peers, if there are
 	// several. Kind and Class are set only in a part.
 	Parts []Row  `json:"parts,omitempty"`
@@ -98,6 +101,8 @@ func (o *Outcome) Row() Row {
 	r.Parts, r.Txs = o.parts(), o.txFigures()
 	r.Loads = o.loadFigures()
 	r.LeaderChanges = o.leaderChanges()
+	r.Rejoins = o.rejoins()
+	r.Ordering = o.Ordering
 	return r
 }
 
@@ -375,6 +380,7 @@ func WriteTable(w io.Writer, width int, rows []Row) error {
 	if withTxs := txRows(rows); len(withTxs) > 0 {
 		var table strings.Builder
 		_ = report.WriteAligned(&table, width, TxColumns, withTxs) // a Builder never fails
+		writeRejoins(&table, rows)
 		if _, err := fmt.Fprintf(w, "transactions, from the request until durable at their own peer and at all peers:\n%s\nblocks alone:\n", &table); err != nil {
 			return err
 		}

@@ -17,10 +17,11 @@ import (
 
 // network connects the peers: it is simnet, with a port for every peer.
 type network struct {
-	plan   *scenario.Plan
-	sim    *simnet.Simnet
-	ports  []*port
-	jitter *jitter
+	plan     *scenario.Plan
+	sim      *simnet.Simnet
+	ports    []*port
+	jitter   *jitter
+	dropTail *dropTail // replaces the links of sim; nil: the scenario has no link.queue
 
 	firewalls firewalls
 	linksAt   atomic.Int64 // the time of the plan's last event for a single link
@@ -38,6 +39,9 @@ func newNetwork(plan *scenario.Plan) *network {
 			out: losses{rng: plan.Random("losses out", uint64(i))},
 		})
 	}
+	if plan.Link.Queue > 0 {
+		n.dropTail = newDropTail(n)
+	}
 	n.sim.Start()
 	return n
 }
@@ -48,8 +52,13 @@ func (n *network) latency(p *simnet.Packet) time.Duration {
 	if from < 0 || to < 0 {
 		return 0 // no peer has this address
 	}
+	return n.delay(time.Now(), from, to)
+}
+
+// delay returns the delay of a packet that leaves one peer's link for another's at a time. It is not safe for concurrent use.
+func (n *network) delay(leaves time.Time, from, to int) time.Duration {
 	extra := max(n.ports[from].extraDelay.Load(), n.ports[to].extraDelay.Load(), int64(n.linkFault(from, to).Delay))
-	return n.jitter.delay(time.Now(), from, to, n.plan.Latency(from, to)+time.Duration(extra))
+	return n.jitter.delay(leaves, from, to, n.plan.Latency(from, to)+time.Duration(extra))
 }
 
 // linkFault returns what faults do to the link between two peers now.
@@ -94,10 +103,10 @@ type port struct {
 
 	partition  atomic.Int32 // 0, or the number of the partition that a fault put the peer into; packets pass only within a partition
 	extraDelay atomic.Int64 // nanoseconds that a fault adds to the latency to and from the peer
+	rate       atomic.Int64 // replaces the link's configured rate; zero: no replacement
 
 	mu     sync.Mutex
-	rate   scenario.Rate // guarded by mu; replaces the link's configured rate; zero: no replacement
-	socket *socket       // guarded by mu; the last opened
+	socket *socket // guarded by mu; the last opened
 
 	received, sent atomic.Int64 // bytes of UDP payload
 	inFlight       atomic.Int64 // bytes sent to the peer and not yet read, including bytes that simnet dropped
@@ -128,12 +137,18 @@ func (p *port) setLoss(loss float64) {
 	p.out.set(loss)
 }
 
-// link returns the current settings of the peer's link.
-func (p *port) link() simnet.NodeBiDiLinkSettings {
+// currentLink returns the peer's link, with the rate that a fault has set.
+func (p *port) currentLink() scenario.Link {
 	l := p.network.plan.PeerPlans[p.peer].Link
-	if p.rate > 0 {
-		l.Up, l.Down = p.rate, p.rate
+	if rate := scenario.Rate(p.rate.Load()); rate > 0 {
+		l.Up, l.Down = rate, rate
 	}
+	return l
+}
+
+// link returns the current settings of the peer's link for simnet.
+func (p *port) link() simnet.NodeBiDiLinkSettings {
+	l := p.currentLink()
 	return simnet.NodeBiDiLinkSettings{
 		Uplink:   simnet.LinkSettings{BitsPerSecond: int(l.Up)},
 		Downlink: simnet.LinkSettings{BitsPerSecond: int(l.Down)},
@@ -147,7 +162,11 @@ func (p *port) listen(a *net.UDPAddr) (net.PacketConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &socket{port: p, addr: a}
-	s.conn.Store(p.network.sim.NewEndpoint(a, p.link()))
+	if links := p.network.dropTail; links != nil {
+		links.attach(s)
+	} else {
+		s.conn.Store(p.network.sim.NewEndpoint(a, p.link()))
+	}
 	p.socket = s
 	return s, nil
 }
@@ -160,7 +179,10 @@ func (p *port) setRate(r scenario.Rate) {
 	defer p.network.opening.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.rate = r
+	p.rate.Store(int64(r))
+	if p.network.dropTail != nil { // it reads the rate for each packet
+		return
+	}
 	if s := p.socket; s != nil && !s.closed.Load() && !s.dead.Load() {
 		old := s.conn.Swap(p.network.sim.NewEndpoint(s.addr, p.link()))
 		_ = s.conn.Load().SetReadDeadline(s.readDeadline)
@@ -183,7 +205,8 @@ type socket struct {
 	port         *port
 	addr         *net.UDPAddr
 	conn         atomic.Pointer[simnet.SimConn]
-	readDeadline time.Time // guarded by port.mu
+	outlet       *simnet.SimConn // see dropTail.attach
+	readDeadline time.Time       // guarded by port.mu
 	dead         atomic.Bool
 	closed       atomic.Bool
 }
@@ -212,6 +235,10 @@ func (s *socket) WriteTo(b []byte, to net.Addr) (int, error) {
 	}
 
 	network.ports[receiver].inFlight.Add(int64(len(b)))
+	if network.dropTail != nil {
+		network.dropTail.send(s, slices.Clone(b), to)
+		return len(b), nil
+	}
 	for {
 		conn := s.conn.Load()
 		n, err := conn.WriteTo(b, to)
@@ -303,8 +330,8 @@ func (j *jitter) delay(now time.Time, from, to int, fixed time.Duration) time.Du
 	if most := int64(j.plan.PeerPlans[to].Jitter); most > 0 {
 		arrival = arrival.Add(time.Duration(j.rng.Int64N(most)))
 	}
-	if last := j.last[from][to]; last.After(arrival) {
-		arrival = last
+	if last := j.last[from][to]; !arrival.After(last) {
+		arrival = last.Add(time.Nanosecond) // timers of the same instant fire in any order
 	}
 	j.last[from][to] = arrival
 	return arrival.Sub(now)

@@ -21,9 +21,13 @@ import (
 // defineOrderers names the first peers as the network's orderers.
 func (ns *nodes) defineOrderers(g *genesis.Genesis) {
 	ns.due = make(chan int, ns.w.plan.Load.Blocks)
-	administrator := sig.NewKey(ns.w.seed("administrator", 0))
 	g.Ordering = genesis.Ordering{Type: ns.w.plan.OrderingType(), Orderers: genesis.NewPeerList(ns.ids[:ns.w.plan.Orderers]...)}
-	g.Administrators = genesis.Administrators{Keys: []string{genesis.PeerID(administrator.Public())}, Threshold: 1}
+}
+
+// administrators returns those of a network whose rules need some.
+func (ns *nodes) administrators() genesis.Administrators {
+	administrator := sig.NewKey(ns.w.seed("administrator", 0))
+	return genesis.Administrators{Keys: []string{genesis.PeerID(administrator.Public())}, Threshold: 1}
 }
 
 // configureOrderer sets what a peer's configuration needs if there are several orderers. An orderer must keep its votes and

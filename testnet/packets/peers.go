@@ -68,6 +68,11 @@ func newNodes(w *world) (*nodes, error) {
 		Admission: genesis.Admission{Type: "open"},
 		Coding:    genesis.ReedSolomon,
 		Limits:    genesis.Limits{MaxLifetime: genesis.NewMaxLifetime},
+
+		MinBlockIntervalMs: uint64(w.plan.Settings.MinBlockInterval.D().Milliseconds()),
+	}
+	if w.plan.Orderers > 1 || definition.MinBlockIntervalMs > 0 {
+		definition.Administrators = ns.administrators()
 	}
 	if w.plan.IsRestricted() {
 		definition.Admission = genesis.Admission{Type: "list", Peers: slices.Clone(ns.ids)}
@@ -305,7 +310,7 @@ func (o *orderer) fillPool(nd *node.Node, peer, number int, txs []*block.Tx) {
 // lifetime is the number of blocks for which a transaction of a planned block stays valid.
 const lifetime = 1000
 
-// load submits transactions at a constant rate, each batch to a random peer. It does not submit
+// load submits transactions at the plan's rate, each batch to a random peer. It does not submit
 // transactions again that a peer refused, or that were for a peer that is down. It ignores the load's
 // result: if a peer fails, the peer's run returns the error.
 func (ns *nodes) load(ctx context.Context) error {

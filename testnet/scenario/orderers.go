@@ -21,6 +21,14 @@ const (
 // OrderingType returns how several orderers agree on each block: by BFT or by Raft.
 func (s Scenario) OrderingType() string { return cmp.Or(s.Ordering, Raft) }
 
+// OrderingProtocol returns how the network orders its blocks, as a genesis names it: solo, bft or raft.
+func (s Scenario) OrderingProtocol() string {
+	if s.Orderers == 1 {
+		return "solo"
+	}
+	return s.OrderingType()
+}
+
 // Succession returns all orderers: first the Leaders, and then the others by number.
 func (s Scenario) Succession() []int {
 	order := slices.Clone(s.Leaders)

@@ -145,6 +145,7 @@ func checkZeros(raw map[string]any, link Link) error {
 		{"latency", link.Latency.String(), link.Latency == 0},
 		{"jitter", link.Jitter.String(), link.Jitter == 0},
 		{"loss", fmt.Sprint(link.Loss), link.Loss == 0},
+		{"queue", link.Queue.String(), link.Queue == 0},
 	}
 	for i, t := range tables(raw["class"]) {
 		for _, key := range []string{"up", "down"} {

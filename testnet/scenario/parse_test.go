@@ -386,6 +386,7 @@ type wholeLink struct {
 	Latency Duration `toml:"latency"`
 	Jitter  Duration `toml:"jitter"`
 	Loss    float64  `toml:"loss"`
+	Queue   Duration `toml:"queue,omitzero"`
 }
 
 // inTOML returns a file that Parse reads as this scenario.

@@ -198,7 +198,7 @@ class = [
   {name = "none", peers = [2]},
 ]`)
 	ms := Duration(time.Millisecond)
-	for peer, want := range []Link{{1e6, 2e6, 3 * ms, 4 * ms, 0.5}, {6e6, 7e6, 8 * ms, 9 * ms, 0.25}, {1e6, 2e6, 3 * ms, 4 * ms, 0.5}} {
+	for peer, want := range []Link{{1e6, 2e6, 3 * ms, 4 * ms, 0.5, 0}, {6e6, 7e6, 8 * ms, 9 * ms, 0.25, 0}, {1e6, 2e6, 3 * ms, 4 * ms, 0.5, 0}} {
 		if got := p.PeerPlans[peer].Link; got != want {
 			t.Errorf("peer %d has %+v, want %+v", peer, got, want)
 		}

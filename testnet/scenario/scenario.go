@@ -78,6 +78,8 @@ type Settings struct {
 	// BlockTimeout is the nodes' block_timeout, for users' transactions. 0 means that the orderers cut blocks as they do by default.
 	BlockTimeout Duration `toml:"block_timeout,omitzero"`
 	GossipTxs    bool     `toml:"gossip_txs,omitempty"` // the nodes' gossip_txs: transactions go to all pools, also in a large network
+	// MinBlockInterval is the network's min_block_interval, for users' transactions.
+	MinBlockInterval Duration `toml:"min_block_interval,omitzero"`
 }
 
 // Protocol returns the configuration of the peers' protocol cores.
@@ -108,6 +110,8 @@ type Load struct {
 	TxRate  float64  `toml:"tx_rate,omitzero"`
 	TxPeers []int    `toml:"tx_peers,omitempty"` // the peers to which users submit; by default all
 	Extra   []TxLoad `toml:"extra,omitempty"`    // further users, beside those of TxRate
+	// Arrivals is how the transactions of all loads are spread over time: even or random; "" means even.
+	Arrivals string `toml:"arrivals,omitempty"`
 }
 
 // Link describes a peer's network connection.
@@ -119,6 +123,9 @@ type Link struct {
 	Latency Duration `toml:"latency,omitzero"`
 	Jitter  Duration `toml:"jitter,omitzero"` // largest additional delay of a packet to the peer, drawn uniformly
 	Loss    float64  `toml:"loss,omitzero"`   // probability that a packet to the peer is lost
+	// Queue gives each direction one drop-tail queue, which drops a packet that would wait longer than this. Zero means a
+	// queue for each connection, with FQ-CoDel. All links of a network have the same kind of queue.
+	Queue Duration `toml:"queue,omitzero"`
 }
 
 // Class gives some peers a different link or different pools. A peer is in at most one class. Zero
@@ -220,6 +227,7 @@ type Checks struct {
 	TxDrift float64  `toml:"tx_drift,omitzero"`  // AllP99 of the last quarter over that of the first
 	Copies  float64  `toml:"copies,omitzero"`    // bytes received per committed byte
 	InOrder bool     `toml:"in_order,omitempty"` // no transaction overtakes an earlier one of its sender
+	Rejoin  Duration `toml:"rejoin,omitzero"`    // from a peer's return until it keeps up with the load: see outcome.Rejoin
 }
 
 // Bounds that also apply to command-line flags.
@@ -380,11 +388,19 @@ func (l Link) validate(v *validation, what string) {
 	v.duration(l.Latency, what+".latency", maxDelay)
 	v.duration(l.Jitter, what+".jitter", maxDelay)
 	v.loss(l.Loss, what+".loss")
+	v.duration(l.Queue, what+".queue", maxDelay)
 }
 
 // override returns the link with the nonzero values of a class's link in place of its own.
 func (l Link) override(c Link) Link {
-	return Link{cmp.Or(c.Up, l.Up), cmp.Or(c.Down, l.Down), cmp.Or(c.Latency, l.Latency), cmp.Or(c.Jitter, l.Jitter), cmp.Or(c.Loss, l.Loss)}
+	return Link{
+		Up:      cmp.Or(c.Up, l.Up),
+		Down:    cmp.Or(c.Down, l.Down),
+		Latency: cmp.Or(c.Latency, l.Latency),
+		Jitter:  cmp.Or(c.Jitter, l.Jitter),
+		Loss:    cmp.Or(c.Loss, l.Loss),
+		Queue:   cmp.Or(c.Queue, l.Queue),
+	}
 }
 
 func (s Scenario) validateClasses(v *validation) {
@@ -406,6 +422,7 @@ func (s Scenario) validateClasses(v *validation) {
 		sum += c.Share
 		c.Warm.validate(v, what+".warm")
 		v.require(!c.Warm.any() || s.Load.TxRate == 0, "%s.warm %v with a tx_rate: gossip brings users' transactions to the pools: leave one of them out", what, c.Warm)
+		v.require(c.Queue == 0 || s.Link.Queue > 0, "%s.queue %s: all links have the same kind of queue: set link.queue too", what, c.Queue)
 		s.Link.override(c.Link).validate(v, what)
 	}
 	const rounding = 1e-9 // the sum of shares such as 0.1, 0.2 and 0.7 is not exact

@@ -4,8 +4,16 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"grapevine/block"
+	"grapevine/genesis"
+)
+
+// The values of Load.Arrivals.
+const (
+	EvenArrivals   = "even"
+	RandomArrivals = "random"
 )
 
 // TxLoad is a stream of users' transactions. Each has its own senders, and its own figures in the result. An extra load
@@ -44,6 +52,23 @@ func (s Scenario) TxLoads() []TxLoad {
 		loads = append(loads, l)
 	}
 	return loads
+}
+
+// DrawArrivals returns when each transaction of a load is due, ascending and from the load's beginning. The load is an index
+// of TxLoads. The times are independent and uniform, as in a Poisson process with a given count. They are nil if arrivals are even.
+func (s Scenario) DrawArrivals(load int) []time.Duration {
+	if s.Load.Arrivals != RandomArrivals {
+		return nil
+	}
+	l := s.TxLoads()[load]
+	rng := s.LoadRandom(load, "arrivals", 0)
+
+	times := make([]time.Duration, l.Count())
+	for i := range times {
+		times[i] = time.Duration(rng.Int64N(int64(l.For)))
+	}
+	slices.Sort(times)
+	return times
 }
 
 // validateExtraLoads checks the extra loads of a scenario with a tx_rate.
@@ -90,6 +115,9 @@ func (s Scenario) validateUsers(v *validation) {
 	v.require(l.TxRate >= 0 && l.TxRate <= maxTxRate, "load.tx_rate %v: want 0 to %d a second", l.TxRate, maxTxRate)
 	s.validatePeers(v, "load.tx_peers", l.TxPeers)
 	v.duration(s.Settings.BlockTimeout, "settings.block_timeout", maxTime)
+	s.Settings.validateInterval(v)
+	v.oneOf(cmp.Or(l.Arrivals, EvenArrivals), "load.arrivals", []string{EvenArrivals, RandomArrivals})
+	v.duration(c.Rejoin, "checks.rejoin", maxTime)
 	v.duration(c.AllP99, "checks.all_p99", maxTime)
 	v.duration(c.OwnP99, "checks.own_p99", maxTime)
 	v.require(c.TxDrift >= 0 && c.TxDrift <= MaxPeers, "checks.tx_drift %v: want 0 (no bound) to %d", c.TxDrift, MaxPeers)
@@ -105,10 +133,22 @@ func (s Scenario) validateUsers(v *validation) {
 	v.require(len(l.Extra) == 0, "load.extra %s", remedy)
 	v.require(l.TxPeers == nil, "load.tx_peers %v %s", l.TxPeers, remedy)
 	v.require(s.Settings.BlockTimeout == 0, "settings.block_timeout %s %s", s.Settings.BlockTimeout, remedy)
+	v.require(s.Settings.MinBlockInterval == 0, "settings.min_block_interval %s %s", s.Settings.MinBlockInterval, remedy)
+	v.require(l.Arrivals == "", "load.arrivals %q %s", l.Arrivals, remedy)
+	v.require(c.Rejoin == 0, "checks.rejoin %s %s", c.Rejoin, remedy)
 	v.require(!s.Settings.GossipTxs, "settings.gossip_txs %s", remedy)
 	v.require(c.AllP99 == 0, "checks.all_p99 %s %s", c.AllP99, remedy)
 	v.require(c.OwnP99 == 0, "checks.own_p99 %s %s", c.OwnP99, remedy)
 	v.require(c.TxDrift == 0, "checks.tx_drift %v %s", c.TxDrift, remedy)
 	v.require(!c.InOrder, "checks.in_order %s", remedy)
 	v.require(c.Copies == 0, "checks.copies %v %s", c.Copies, remedy)
+}
+
+// validateInterval requires a min_block_interval that a genesis can have.
+func (s Settings) validateInterval(v *validation) {
+	interval := s.MinBlockInterval.D()
+	v.require(interval >= 0 && interval%time.Millisecond == 0, "settings.min_block_interval %s: want whole milliseconds", interval)
+
+	err := genesis.CheckMinBlockInterval(uint64(interval.Milliseconds()))
+	v.require(err == nil, "settings.min_block_interval %s: %v", interval, err)
 }

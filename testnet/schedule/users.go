@@ -19,7 +19,7 @@ import (
 func Users(p *scenario.Plan) traffic.Load {
 	return traffic.Load{
 		Rate: p.Load.TxRate, Duration: time.Duration(p.Load.Blocks) * p.Load.Every.D(), Size: int(p.Load.TxSize) - block.TxOverhead,
-		Random: p.Random,
+		Random: p.Random, Arrivals: p.DrawArrivals(0),
 	}
 }
 
@@ -39,6 +39,7 @@ func RunUsers(ctx context.Context, p *scenario.Plan, base traffic.Load, r *outco
 		load := base
 		load.Rate = l.TxRate
 		load.Duration = l.For.D()
+		load.Arrivals = p.DrawArrivals(i)
 		load.Size = int(l.TxSize) - block.TxOverhead
 		load.Sender = clients{i, l.TxPeers, base.Sender, r}
 		load.Random = func(purpose string, number uint64) *rand.Rand { return p.LoadRandom(i, purpose, number) }

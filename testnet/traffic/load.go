@@ -14,6 +14,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"time"
@@ -24,7 +25,7 @@ import (
 	"grapevine/internal/text/textfile"
 )
 
-// Load is a stream of transactions at a constant rate.
+// Load is a stream of transactions at a constant mean rate.
 type Load struct {
 	Rate     float64 // transactions per second
 	Duration time.Duration
@@ -45,6 +46,27 @@ type Load struct {
 	// Random returns the random stream for a purpose and a number. Further calls must return
 	// the same stream from its beginning. Nil means streams that differ in each run.
 	Random func(purpose string, number uint64) *rand.Rand
+	// Arrivals has the due time of each of the Rate × Duration transactions, ascending. Nil means equal intervals.
+	Arrivals []time.Duration
+}
+
+// count returns the number of the load's transactions.
+func (l Load) count() int { return int(l.Rate * l.Duration.Seconds()) }
+
+// DueBy returns how many transactions have become due when the load has run for a time.
+func (l Load) DueBy(elapsed time.Duration) int {
+	if l.Arrivals == nil {
+		return min(l.count(), int(elapsed.Seconds()*l.Rate)+1)
+	}
+	return sort.Search(len(l.Arrivals), func(i int) bool { return l.Arrivals[i] > elapsed })
+}
+
+// dueAt returns when the transaction with a number from 0 is due.
+func (l Load) dueAt(number int) time.Duration {
+	if l.Arrivals == nil {
+		return time.Duration(float64(number) / l.Rate * float64(time.Second))
+	}
+	return l.Arrivals[number]
 }
 
 // Deliverer submits transactions to peers, which have numbers from 0. Sender implements it for
@@ -90,9 +112,12 @@ const (
 // Run submits the load, and returns when every submitted transaction is answered or has failed.
 // When ctx ends, Run submits no further transactions.
 func (l Load) Run(ctx context.Context) (Result, error) {
-	total := int(l.Rate * l.Duration.Seconds())
+	total := l.count()
 	if total < 1 || l.Size < 0 {
 		return Result{}, fmt.Errorf("a rate of %v/s for %v with payloads of %d bytes gives no transaction: want larger values", l.Rate, l.Duration, l.Size)
+	}
+	if l.Arrivals != nil && len(l.Arrivals) != total {
+		return Result{}, fmt.Errorf("%d arrival times for %d transactions: want one for each", len(l.Arrivals), total)
 	}
 	if l.Random == nil {
 		seed := rand.Uint64()
@@ -141,7 +166,7 @@ func (r *loadRun) offer(ctx context.Context, start time.Time, total int, signed 
 			return
 		case <-ticker.C:
 		}
-		due := min(total, int(time.Since(start).Seconds()*r.load.Rate)+1) // number of transactions due so far
+		due := r.load.DueBy(time.Since(start))
 		var txs []*block.Tx
 		for ; offered < due; offered++ {
 			t := signed.next()
@@ -154,8 +179,7 @@ func (r *loadRun) offer(ctx context.Context, start time.Time, total int, signed 
 			continue
 		}
 		first := offered - len(txs)
-		sinceStart := time.Duration(float64(first) / r.load.Rate * float64(time.Second))
-		r.request(ctx, start.Add(sinceStart), txs)
+		r.request(ctx, start.Add(r.load.dueAt(first)), txs)
 		if r.load.Progress != nil {
 			r.load.Progress(offered, total)
 		}

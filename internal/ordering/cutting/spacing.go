@@ -17,19 +17,32 @@ type Spacing struct {
 // Appended records the tip of the ledger, and the interval that the rules of the next block have. A repeated call has
 // no effect.
 func (s *Spacing) Appended(now time.Time, tip block.Tip, interval time.Duration) {
+	s.interval = interval
 	if tip != s.tip && tip.Height > 0 {
-		*s = Spacing{tip: tip, interval: interval, seenAt: now}
+		s.tip, s.seenAt = tip, now
 	}
 }
 
-// NextCut returns when this orderer may cut the next block, or zero if the rules have no interval. It counts from the
+// NextCut returns when this orderer may cut the next block, or zero if no interval applies. It counts from the
 // tip's own time, so that commits do not lengthen the interval, unless that time is ahead of this orderer's clock.
 func (s *Spacing) NextCut() time.Time {
-	if s.interval == 0 {
+	if s.interval == 0 || s.tip.Height == 0 {
 		return time.Time{}
 	}
 	age := max(s.seenAt.Sub(time.Unix(0, s.tip.TimeNano)), 0)
 	return s.seenAt.Add(s.interval - age)
+}
+
+// Holds reports whether the interval holds the next block back, and until when. An early block follows one that is not in the
+// ledger yet. It is held without a deadline, since the interval counts only for blocks in the ledger.
+func (s *Spacing) Holds(now time.Time, isEarly bool) (until time.Time, isHeld bool) {
+	if isEarly {
+		return time.Time{}, s.interval > 0
+	}
+	if next := s.NextCut(); now.Before(next) {
+		return next, true
+	}
+	return time.Time{}, false
 }
 
 // LeaderMayWait reports whether the leader may still be waiting for the interval, whatever its clock says.

@@ -10,18 +10,28 @@ if [[ $# -eq 0 || $1 == -h || $1 == --help ]]; then
 Usage: scripts/testnet.sh COMMAND [FLAGS]
 
   up [-n 7]                 make a testnet and start it, or start one again
+     [--latency 50ms] [--bandwidth 20mbit] [--loss 1%]   on emulated links
+     [--mode push|pull|push-pull] [--fanout N]           how blocks spread
   status                    how each peer is doing
-  submit FILE               submit each line through peers chosen at random
+  submit FILE | -           submit each line through peers chosen at random
   load --rate R --duration D --size B
   watch                     the blocks as they spread
   logs [PEER…] [-f]         the peers' logs
   kill PEER | start PEER    SIGKILL a peer; start it again
+  cut PEER…                 with links: cut peers off, or split the network
+  link [PEER…] FLAGS        with links: change latency, bandwidth or loss
+  heal [PEER…]              undo cut and link
   report                    how each block spread; whether the ledgers agree
   check [FILE] [--acknowledged]
   down [--remove]           end every process
 
-Example:
-  scripts/testnet.sh up && scripts/testnet.sh submit go.sum && scripts/testnet.sh report
+PEER is a number, a name such as peer-3, or leader. Each command has a --help.
+
+Example (docs/gossip.md has more):
+  scripts/testnet.sh up --latency 50ms
+  scripts/testnet.sh submit README.md --watch
+  scripts/testnet.sh report
+  scripts/testnet.sh down --remove
 HELP
 	[[ $# -gt 0 ]] || exit 2
 	exit 0

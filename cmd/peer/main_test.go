@@ -31,8 +31,8 @@ func peer(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot()); count != 59 {
-		t.Errorf("%d commands: want the 59 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot()); count != 62 {
+		t.Errorf("%d commands: want the 62 that there are", count)
 	}
 	r := peer(t, "testnet", "load", "--help").Want(t, cli.ExitOK)
 	if !strings.Contains(r.Out, "Examples:") {

@@ -18,18 +18,34 @@ type target struct {
 	home        string  // directory of the node
 	dir         *string // directory of a testnet
 	credentials *credentials
-	peer        int  // number of a peer of this testnet
-	needsHome   bool // the command must use the peer of GRAPEVINE_HOME, and no other
+	peer        string // a peer of this testnet: see network.peer
+	needsHome   bool   // the command must use the peer of GRAPEVINE_HOME, and no other
 }
 
 // targetFlags adds the flags that select a node: --api, --home, or --dir and --peer.
 func targetFlags(cmd *cobra.Command) *target {
-	t := &target{cmd: cmd, addr: apiFlag(cmd), dir: dirFlag(cmd), credentials: credentialFlags(cmd)}
+	t := &target{cmd: cmd, peer: "0", addr: apiFlag(cmd), dir: dirFlag(cmd), credentials: credentialFlags(cmd)}
 	cmd.Flags().Lookup("dir").Usage = "connect to a peer of the testnet in this directory, instead of --api"
-	cmd.Flags().Var(cli.Count(&t.peer, 0, local.MaxPeers-1), "peer", "number of the peer in the testnet, from 0")
+	cmd.Flags().Var(peerValue{&t.peer}, "peer", "peer of the testnet: a number from 0, a name such as peer-0, or leader")
 	homeFlag(cmd, &t.home)
 	cmd.Flags().Lookup("home").Usage = "connect to the peer with this home directory, instead of --api (GRAPEVINE_HOME)"
 	return t
+}
+
+// peerValue is the value of --peer. It refuses a peer that no testnet can have.
+type peerValue struct{ to *string }
+
+func (v peerValue) String() string { return *v.to }
+func (v peerValue) Type() string   { return "peer" }
+
+func (v peerValue) Set(text string) error {
+	i, isNumbered := peerNumber(text)
+	isPossible := text == leaderName || isNumbered && i >= 0 && i < local.MaxPeers
+	if !isPossible {
+		return fmt.Errorf("want a number from 0 to %d, a name such as peer-0, or leader", local.MaxPeers-1)
+	}
+	*v.to = text
+	return nil
 }
 
 // dial returns a client of the node.
@@ -51,10 +67,11 @@ func (t *target) dial() (*api.Client, error) {
 	if err != nil {
 		return nil, testnetError(err)
 	}
-	p, err := n.Peer(t.peer)
+	i, err := findTestnetPeer(t.cmd.Context(), *t.dir, t.peer)
 	if err != nil {
-		return nil, testnetError(err)
+		return nil, err
 	}
+	p := n.Peers[i]
 	if running, err := p.Process.Running(); err == nil && !running {
 		return nil, cli.Unreachable(t.downError(n, p))
 	}

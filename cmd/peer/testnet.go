@@ -16,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/p2p/emulation"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
@@ -23,19 +24,21 @@ import (
 func testnetCommand() *cobra.Command {
 	cmd := cli.Group("testnet", "Run networks of real peers on this machine",
 		`  peer testnet up -n 7
-  peer testnet submit go.sum
+  seq 100 | peer testnet submit -
   peer testnet logs
   peer testnet report
   peer testnet kill 3; peer testnet load --rate 200 --duration 10s; peer testnet start 3
   peer testnet check --acknowledged
   peer testnet down`,
 		testnetUp(), testnetStatus(), testnetSubmit(), testnetLoad(), testnetWatch(), testnetLogs(),
-		testnetKill(), testnetStart(), testnetReport(), testnetCheck(), testnetDown(),
+		testnetKill(), testnetStart(), testnetCut(), testnetLink(), testnetHeal(),
+		testnetReport(), testnetCheck(), testnetDown(),
 		labCommand("run", "run", "--world", "processes"))
 	cmd.Long = `Run networks of peer processes on the loopback interface. The peers are numbered from 0,
 and peer 0 is the orderer, unless up --orderers makes more of the first peers orderers. The
 peers continue to run when the command exits. Their state is in the directory --dir, so any
-shell can control them.`
+shell can control them. Commands take a peer as a number, as a name such as peer-3, or as
+the word leader.`
 	return cmd
 }
 
@@ -107,6 +110,11 @@ func (n *network) startHint() string {
 	return "start it with peer testnet up --dir " + cli.ShellQuoted(n.dir)
 }
 
+// healHint returns the command that ends a partition, for messages.
+func (n *network) healHint() string {
+	return "end the partition with peer testnet heal --dir " + cli.ShellQuoted(n.dir)
+}
+
 func (n *network) close() {
 	for _, c := range n.clients {
 		c.Close()
@@ -117,7 +125,12 @@ const testnetUpHelp = `Create a testnet in the directory --dir and start it, or 
 directory already has. The command exits when every peer is ready and connected to every
 other peer. If a peer fails, the command prints the end of the peer's log, and stops all
 peers. Settings given as flags are written into the config.toml of every peer of a new
-testnet.
+testnet. An existing one keeps its chain, and accepts new values of --mode, --fanout,
+--pull-every, --catchup and the links.
+
+With --latency, --bandwidth, --loss or --queue the peers send through emulated links, which
+peer testnet cut, link and heal can change. Such peers use only QUIC, and reach only each
+other. Their APIs and applications are not delayed.
 
 With --app the testnet runs one ABCI application for each peer. The value is a shell
 command, in which {address} stands for the address to listen on, and {dir} for a directory
@@ -127,21 +140,24 @@ Cosmos SDK chain. If the file is in such a home, {dir} gets that home's config.t
 For the chain's own services, {gateway} stands for the HOST:PORT of the peer's API, and
 {grpc} and {rest} for free ones.`
 
-func testnetUp() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "up",
-		Short: "Create and start a testnet, or start an existing one",
-		Long:  testnetUpHelp,
-		Example: `  peer testnet up -n 7
+const testnetUpExamples = `  peer testnet up -n 7
+  peer testnet up --latency 50ms --bandwidth 20mbit --loss 1%
   peer testnet up --orderers 4
   peer testnet up --orderers 4 --ordering raft
   peer testnet up --base-port 9800 && peer status --api 127.0.0.1:9802
   peer testnet up --dir /tmp/pull -n 5 --mode pull --block-timeout 100ms
-  peer testnet up -n 4 --app 'abci-cli kvstore --address {address} --persist {dir}'`,
-		Args: noUpArguments,
+  peer testnet up -n 4 --app 'abci-cli kvstore --address {address} --persist {dir}'`
+
+func testnetUp() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "up",
+		Short:   "Create and start a testnet, or start an existing one",
+		Long:    testnetUpHelp,
+		Example: testnetUpExamples,
+		Args:    noUpArguments,
 	}
 	dir := dirFlag(cmd)
-	cli.UsualFlags(cmd, "peers", "orderers", "dir", "app", "fresh", "base-port")
+	cli.UsualFlags(cmd, "peers", "orderers", "dir", "app", "fresh", "base-port", "latency", "bandwidth", "loss")
 	cfg := local.Config{Orderers: 1, Settings: map[string]string{}}
 	peers := 7
 	cmd.Flags().VarP(cli.Count(&peers, 1, local.MaxPeers), "peers", "n", "number of peers")
@@ -155,6 +171,8 @@ func testnetUp() *cobra.Command {
 	cmd.Flags().Var(cli.Count(&cfg.BasePort, 0, 1<<16-1), "base-port", "first port P of a new testnet: the API of peer I has port P+2I, and its connections to other peers have port P+2I+1; 0: any free ports")
 	out := cli.OutputFlag(cmd)
 	addLimits(cmd.Flags(), &cfg.Limits)
+	links := addLinkFlags(cmd.Flags())
+	cfg.Prepare = func(n *local.Network) error { return links.prepare(cmd.Context(), emulation.Dir(*dir), n) }
 	var ofApp appDefinition
 	ofApp.addFlags(cmd.Flags())
 	s := defaultSettings()
@@ -236,9 +254,16 @@ func up(cmd *cobra.Command, cfg local.Config, ofApp *appDefinition, out *cli.Out
 		return testnetError(err)
 	}
 	ofApp.warnOfTestnet(cmd.ErrOrStderr(), n)
+	links, err := readLinks(emulation.Dir(cfg.Dir))
+	if err != nil {
+		return err
+	}
+
 	return out.Print(cmd, n, func(w io.Writer) {
 		up := "1 peer is up"
-		if len(n.Peers) > 1 {
+		if emulation.Dir(cfg.Dir).IsPartitioned() {
+			up = fmt.Sprintf("%d peers are up, and still partitioned", len(n.Peers))
+		} else if len(n.Peers) > 1 {
 			up = fmt.Sprintf("%d peers are up, and each knows all others", len(n.Peers))
 		}
 		fmt.Fprintf(w, "%s: network %s\n", up, n.ChainID)
@@ -246,6 +271,7 @@ func up(cmd *cobra.Command, cfg local.Config, ofApp *appDefinition, out *cli.Out
 		for _, p := range n.Peers {
 			fmt.Fprintf(w, "%d\t%s\t%s\n", p.Index, p.API, p.ID)
 		}
+		links.print(w)
 		scheme := "http"
 		if n.Secure {
 			scheme = "https"
@@ -269,14 +295,14 @@ func testnetKill() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "kill PEER",
 		Short:   "Kill a peer with SIGKILL, as in a crash",
-		Long:    "Kill a peer with SIGKILL, as in a crash. PEER is a peer's number, or the word leader for the\norderer that makes the blocks.",
+		Long:    "Kill a peer with SIGKILL, as in a crash. PEER is a number, a name such as peer-3, or\nthe word leader for the orderer that makes the blocks.",
 		Example: "  peer testnet kill 3\n  peer testnet kill leader\n  peer testnet kill 3 --app",
 		Args:    cobra.ExactArgs(1),
 	}
 	dir := dirFlag(cmd)
 	app := cmd.Flags().Bool("app", false, "kill the peer's application instead")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		i, err := peerIn(cmd.Context(), *dir, args[0])
+		i, err := findTestnetPeer(cmd.Context(), *dir, args[0])
 		if err != nil {
 			return err
 		}
@@ -304,7 +330,7 @@ func testnetStart() *cobra.Command {
 	resetLock := cmd.Flags().Bool("reset-lock", false, "for an orderer whose home is an old copy: see the same flag of peer start")
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long the peer may take to be ready")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		i, err := peerIn(cmd.Context(), *dir, args[0])
+		i, err := findTestnetPeer(cmd.Context(), *dir, args[0])
 		if err != nil {
 			return err
 		}
@@ -315,14 +341,19 @@ func testnetStart() *cobra.Command {
 		if err := local.Start(cmd.Context(), *dir, i, *timeout, flags...); err != nil {
 			return testnetError(err)
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "peer %d is ready\n", i)
+
+		state := "is ready"
+		if emulation.Dir(*dir).IsPartitioned() {
+			state = "runs, and the testnet is still partitioned"
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "peer %d %s\n", i, state)
 		return nil
 	}
 	return cmd
 }
 
-// peerIn is network.peer for the testnet in a directory.
-func peerIn(ctx context.Context, dir, arg string) (int, error) {
+// findTestnetPeer is network.peer for the testnet in a directory.
+func findTestnetPeer(ctx context.Context, dir, arg string) (int, error) {
 	n, err := openNetwork(dir)
 	if err != nil {
 		return 0, err
@@ -333,16 +364,25 @@ func peerIn(ctx context.Context, dir, arg string) (int, error) {
 
 // peer returns the number of the peer that an argument names: 3, peer-3 or leader. All commands of a testnet name peers in this way.
 func (n *network) peer(ctx context.Context, arg string) (int, error) {
-	if arg == "leader" {
+	if arg == leaderName {
 		return n.leader(ctx)
 	}
 
-	i, err := strconv.Atoi(strings.TrimPrefix(arg, "peer-"))
-	if err != nil {
+	i, isNumbered := peerNumber(arg)
+	if !isNumbered {
 		return 0, cli.Usagef("peer %q: want the number of a peer, from 0, a name such as peer-0, or leader", arg)
 	}
-	_, err = n.Peer(i)
+	_, err := n.Peer(i)
 	return i, testnetError(err)
+}
+
+// leaderName names the orderer that makes the blocks.
+const leaderName = "leader"
+
+// peerNumber returns the number in an argument such as 3 or peer-3.
+func peerNumber(arg string) (int, bool) {
+	i, err := strconv.Atoi(strings.TrimPrefix(arg, "peer-"))
+	return i, err == nil
 }
 
 func testnetDown() *cobra.Command {

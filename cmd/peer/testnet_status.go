@@ -18,6 +18,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/api/codec"
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/p2p/emulation"
 	"grapevine/testnet/report"
 )
 
@@ -42,6 +43,11 @@ type peerStatus struct {
 	AppREST string `json:"app_rest,omitempty"`
 }
 
+func (s peerStatus) isRunningOrderer() bool {
+	isOrderer := s.Role == "orderer" || s.Role == "leader"
+	return isOrderer && s.State != "down" && s.State != "silent"
+}
+
 // testnetOverview is the output of peer testnet status.
 type testnetOverview struct {
 	ChainID string       `json:"chain_id"`
@@ -54,7 +60,8 @@ type testnetOverview struct {
 	Ordering  string `json:"ordering"` // solo, bft or raft
 	// BFT is nil unless an orderer of BFT has answered. It has the last round change and the equivocations that any of them reports.
 	BFT     *apipb.BFTStatus `json:"-"`
-	Warning string           `json:"warning"` // that no further orderer may fail
+	Warning string           `json:"warning"`         // that no further orderer may fail
+	Links   *linksView       `json:"links,omitempty"` // nil without emulated links
 }
 
 func testnetStatus() *cobra.Command {
@@ -72,6 +79,7 @@ func testnetStatus() *cobra.Command {
 		}
 		return out.Write(cmd, all, func(w io.Writer) error {
 			err := report.WriteAligned(w, cli.Width(os.Stdout), peerColumns, all.Peers)
+			all.printLinks(w)
 			all.printOrdering(w)
 			printReasons(w, all.Peers)
 			n.printStoppedApps(w, all.Peers)
@@ -96,6 +104,14 @@ func (all testnetOverview) MarshalJSON() (_ []byte, err error) {
 	return json.Marshal(view)
 }
 
+// printLinks prints the lines about emulated links.
+func (all testnetOverview) printLinks(w io.Writer) {
+	all.Links.print(w)
+	if all.Links != nil && all.Links.Warning != "" {
+		fmt.Fprintln(w, "warning: "+all.Links.Warning)
+	}
+}
+
 // printOrdering prints the lines about several orderers.
 func (all testnetOverview) printOrdering(w io.Writer) {
 	if all.Orderers <= 1 {
@@ -110,8 +126,7 @@ func (all testnetOverview) printOrdering(w io.Writer) {
 
 	running := 0
 	for _, s := range all.Peers {
-		isOrderer := s.Role == "orderer" || s.Role == "leader"
-		if isOrderer && s.State != "down" && s.State != "silent" {
+		if s.isRunningOrderer() {
 			running++
 		}
 	}
@@ -135,7 +150,7 @@ func (all testnetOverview) printOrdering(w io.Writer) {
 // printReasons prints why peers are not ready, or why transactions wait. Peers with the same reason share a line.
 func printReasons(w io.Writer, peers []peerStatus) {
 	var reasons []string
-	peersWith := map[string][]string{}
+	peersWith := map[string][]int{}
 	for _, s := range peers {
 		if s.Reason == "" {
 			continue
@@ -143,14 +158,10 @@ func printReasons(w io.Writer, peers []peerStatus) {
 		if peersWith[s.Reason] == nil {
 			reasons = append(reasons, s.Reason)
 		}
-		peersWith[s.Reason] = append(peersWith[s.Reason], strconv.Itoa(s.Peer))
+		peersWith[s.Reason] = append(peersWith[s.Reason], s.Peer)
 	}
 	for _, reason := range reasons {
-		noun := "peer"
-		if len(peersWith[reason]) > 1 {
-			noun = "peers"
-		}
-		fmt.Fprintf(w, "%s %s: %s\n", noun, strings.Join(peersWith[reason], ", "), reason)
+		fmt.Fprintf(w, "%s: %s\n", peersText(peersWith[reason]), reason)
 	}
 }
 
@@ -180,7 +191,12 @@ func (n *network) leader(ctx context.Context) (int, error) {
 
 // overview returns the status of all peers.
 func (n *network) overview(ctx context.Context) (testnetOverview, error) {
-	all := testnetOverview{ChainID: n.ChainID}
+	links, err := readLinks(emulation.Dir(n.dir))
+	if err != nil {
+		return testnetOverview{}, err
+	}
+
+	all := testnetOverview{ChainID: n.ChainID, Links: links}
 	var answers []*apipb.GetStatusResponse
 	for i := range n.Peers {
 		s, answer, err := n.status(ctx, i)

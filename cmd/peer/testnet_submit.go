@@ -17,6 +17,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/peer/internal/submit"
+	"grapevine/internal/p2p/emulation"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"
@@ -37,9 +38,11 @@ down. If lines are refused, or expire before a block has them, the command print
 numbers, and the exit code is 5. With --rejects it writes these lines to a file, from
 which they can be submitted again; it omits lines that a peer may still commit, and appends
 them to FILE.unknown. With --watch it waits as with --wait, and shows when each peer
-accepts each block, like peer testnet watch.`,
-		Example: `  peer testnet submit go.sum
-  peer testnet submit go.sum --watch
+accepts each block, like peer testnet watch.
+
+During a partition the command uses only the side on which most orderers run.`,
+		Example: `  peer testnet submit README.md
+  echo hello | peer testnet submit - --watch
   seq 1000 | peer testnet submit - --wait --rejects rest.txt`,
 		Args: cobra.ExactArgs(1),
 	}
@@ -100,6 +103,7 @@ type lineSubmission struct {
 	doubtful    map[block.ID]bool // refused after a request without an answer, or missing after --wait
 	inDoubt     []submit.Doubt    // lines that a peer may still commit
 	peers       int               // number of running peers; known only with --wait
+	cutOff      []int             // the peers that a partition separates from most orderers
 }
 
 // run submits the lines of a file, waits for them with --wait, and writes the lines of --rejects.
@@ -109,6 +113,9 @@ func (s *lineSubmission) run(cmd *cobra.Command, path string) error {
 		return err
 	}
 	in, err := s.from.openFiles(cmd, []string{path}, int(status.Limits.GetMaxTxBytes())-block.TxOverhead)
+	if errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("%w\nto submit the text itself: echo %s | peer testnet submit -", err, cli.ShellQuoted(path))
+	}
 	if err != nil {
 		return err
 	}
@@ -138,7 +145,7 @@ func (s *lineSubmission) run(cmd *cobra.Command, path string) error {
 
 // deliver signs and submits a batch of lines, and waits for them with --wait.
 func (s *lineSubmission) deliver(ctx context.Context, lines []traffic.Line) error {
-	if err := s.sign(ctx, lines); err != nil {
+	if err := errors.Join(s.findCutOff(ctx), s.sign(ctx, lines)); err != nil {
 		s.rejected = append(s.rejected, lines...)
 		return err
 	}
@@ -148,6 +155,35 @@ func (s *lineSubmission) deliver(ctx context.Context, lines []traffic.Line) erro
 	}
 	s.reject(failed, err != nil)
 	return err
+}
+
+// findCutOff finds the peers that cannot commit the next batch because of a partition, and names them when they change.
+func (s *lineSubmission) findCutOff(ctx context.Context) error {
+	before := s.cutOff
+	s.cutOff = nil
+	if !emulation.Dir(s.network.dir).IsPartitioned() {
+		return nil
+	}
+	all, err := s.network.overview(ctx)
+	if err != nil {
+		return err
+	}
+
+	side, orderers := all.orderingSide()
+	if orderers < int(all.Threshold) {
+		fmt.Fprintln(os.Stderr, "no side of the partition has a quorum of the orderers, so no transaction is committed: "+s.network.healHint())
+		return nil
+	}
+
+	s.cutOff = slices.DeleteFunc(s.network.All(), func(i int) bool { return slices.Contains(side, i) })
+	if !slices.Equal(s.cutOff, before) {
+		fmt.Fprintf(os.Stderr, "cut off from the orderers, and ignored: %s\n", peersText(s.cutOff))
+	}
+	return nil
+}
+
+func (s *lineSubmission) isCutOff(p traffic.Peer) bool {
+	return slices.ContainsFunc(s.cutOff, func(i int) bool { return s.network.clients[i] == p.Client })
 }
 
 // reject records the lines whose transactions have failed: they were refused or have expired. If the command has ended early, all
@@ -187,7 +223,8 @@ func (s *lineSubmission) sign(ctx context.Context, lines []traffic.Line) error {
 
 // submit submits the transactions, and returns those that were refused.
 func (s *lineSubmission) submit(ctx context.Context) (failed map[block.ID]bool, err error) {
-	sender, closeLog, err := s.network.sender(s.timeout)
+	peers := slices.DeleteFunc(s.network.trafficPeers(), s.isCutOff) // those that are down may restart
+	sender, closeLog, err := loggingSender(peers, s.timeout, s.network.AcknowledgedPath())
 	if err != nil {
 		return nil, err
 	}
@@ -228,6 +265,11 @@ func (s *lineSubmission) await(ctx context.Context, failed map[block.ID]bool) er
 		if hint := all.orderersHint(s.network.dir); hint != "" {
 			fmt.Fprintln(os.Stderr, hint)
 		}
+	}
+
+	up = slices.DeleteFunc(up, s.isCutOff)
+	if len(up) == 0 {
+		return cli.Unreachable(errors.New("all running peers are cut off: " + s.network.healHint()))
 	}
 	s.peers = len(up)
 	if err := s.network.awaitIdle(ctx, up, s.timeout); err != nil {

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,12 +17,6 @@ import (
 	"grapevine/testnet/local"
 	"grapevine/testnet/traffic"
 )
-
-// sender returns a Sender for all peers, including those that are down, since they may restart. The Sender logs the
-// acknowledged transactions for peer testnet check. The returned function closes this log.
-func (n *network) sender(timeout time.Duration) (*traffic.Sender, func() error, error) {
-	return loggingSender(n.trafficPeers(), timeout, n.AcknowledgedPath())
-}
 
 // anyStatus returns the status of the first peer that answers.
 func (n *network) anyStatus(ctx context.Context) (*apipb.GetStatusResponse, error) {
@@ -62,9 +58,9 @@ time from the peers.`,
 	}
 	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
 	flags := loadFlags(cmd)
-	through := cmd.Flags().IntSlice("through", nil, "numbers of the peers that get the transactions, such as 3,4; by default all peers")
+	through := cmd.Flags().StringSlice("through", nil, "the `peers` that get the transactions, such as 3,4 or leader; by default all peers")
 	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, _ []string, n *network) error {
-		if err := n.keepOnly(*through); err != nil {
+		if err := n.keepOnly(cmd.Context(), *through); err != nil {
 			return err
 		}
 		status, err := n.anyStatus(cmd.Context())
@@ -79,16 +75,16 @@ time from the peers.`,
 	return cmd
 }
 
-// keepOnly removes all peers except those with the given numbers. An empty list keeps all peers.
-func (n *network) keepOnly(numbers []int) error {
-	if len(numbers) == 0 {
-		return nil
+// keepOnly removes all peers except the named ones. An empty list keeps all peers.
+func (n *network) keepOnly(ctx context.Context, names []string) error {
+	numbers, err := n.peersOrAll(ctx, names)
+	if errors.Is(err, local.ErrNoPeer) {
+		return cli.Usagef("--through %s: the testnet's peers are 0 to %d", strings.Join(names, ","), len(n.Peers)-1)
 	}
-	for _, i := range numbers {
-		if i < 0 || i >= len(n.Peers) {
-			return cli.Usagef("--through %d: the testnet's peers are 0 to %d", i, len(n.Peers)-1)
-		}
+	if err != nil {
+		return err
 	}
+
 	var peers []local.Peer
 	var clients []*api.Client
 	for i, c := range n.clients {

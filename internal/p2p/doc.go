@@ -1,6 +1,7 @@
 // Package p2p groups the packages that the public package p2p shares with the commands and the laboratory.
 //
 //   - address: the order of published addresses, their fallbacks, and settings that cannot work
+//   - emulation: emulated links for the real peers of a testnet
 //   - fec: parity for small messages on lossy connections
 //   - libp2phost: hosts and their transports
 //   - link: the model of an emulated link

@@ -21,6 +21,7 @@ import (
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/appgenesis"
 	"grapevine/internal/home/witness"
+	"grapevine/internal/p2p/emulation"
 	"grapevine/internal/text/suggest"
 )
 
@@ -87,7 +88,7 @@ func create(cfg Config) (_ *Network, err error) {
 		return nil, fmt.Errorf("making the testnet's genesis: %w", err)
 	}
 	n.ChainID, n.GenesisID = g.ChainID, g.ID()
-	n.Definition = cfg.definition()
+	n.Definition = cfg.withoutGossip().definition()
 	if err := n.makeHomes(cfg, g, keys, gateways); err != nil {
 		return nil, err
 	}
@@ -218,7 +219,7 @@ func Remove(dir string) error {
 	if err := n.checkStopped(); err != nil {
 		return err
 	}
-	names := []string{"client.key", AdministratorKey, "acknowledged", "testnet.lock"}
+	names := []string{"client.key", AdministratorKey, "acknowledged", "testnet.lock", emulation.Subdir}
 	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(n.Adopted, name) })
 	names = append(names, n.secureFiles()...)
 	for i := range n.Peers {

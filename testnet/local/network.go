@@ -39,7 +39,7 @@ type Config struct {
 	// Writers is the length of a new network's list of writers: see Network.WriterKeys. Zero means that every key may write.
 	Writers int
 	// Settings are the settings of all peers: keys of config.toml, with values as on the
-	// command line.
+	// command line. In an existing network only mode, fanout, pull_every and catchup can change.
 	Settings map[string]string
 	// Secure gives the peers of a new network TLS and tokens: see Network.CertPath and Network.TokenPath.
 	Secure bool
@@ -63,6 +63,8 @@ type Config struct {
 	Patience time.Duration
 	// Progress, unless it is nil, is called with the number of ready peers.
 	Progress func(ready, of int)
+	// Prepare, unless it is nil, is called with the locked network before any peer starts.
+	Prepare func(*Network) error
 }
 
 // MaxPeers bounds the processes of one network: ten times as many as two cores can run well.
@@ -120,7 +122,8 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return nil, fmt.Errorf("%s %w, %s: leave %s out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere, reason, flags)
 	}
 	n.Binary = cfg.Binary
-	isRepeated := n.Definition == cfg.definition()
+	fixed := cfg.withoutGossip()
+	isRepeated := n.Definition == fixed.definition() || n.Definition == cfg.definition() // earlier releases saved the latter
 	switch {
 	case cfg.Peers != 0 && cfg.Peers != len(n.Peers):
 		return refuse(fmt.Sprintf("and it has %s, not %d", report.Count(len(n.Peers), "peer"), cfg.Peers), "-n")
@@ -143,10 +146,13 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return refuse("with rules of its own", "--min-block-interval and --skipping")
 	case cfg.Writers != 0 && cfg.Writers != n.Writers:
 		return refuse("whose writers are part of its rules", "--writers")
-	case len(cfg.Settings) > 0:
-		return refuse("whose peers have their settings in their config.toml", strings.Join(asFlags(cfg.Settings), " "))
+	case len(fixed.Settings) > 0:
+		return refuse("whose peers have their settings in their config.toml", strings.Join(asFlags(fixed.Settings), " "))
 	}
 
+	if err := n.setGossip(cfg.Settings); err != nil {
+		return nil, err
+	}
 	if cfg.App == "" {
 		return n, nil
 	}

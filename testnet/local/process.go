@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"grapevine/api"
+	"grapevine/internal/p2p/emulation"
 	"grapevine/p2p/membership"
 )
 
@@ -179,6 +180,7 @@ type Started struct {
 	app   startedApp      // zero: no application was started with it
 
 	minHeight uint64 // the peer counts as ready only from this height on
+	links     emulation.Dir
 }
 
 // start launches peer i's process, with additional flags for peer start, and its application. If the peer runs, it launches only
@@ -191,14 +193,14 @@ func (n *Network) start(i int, flags ...string) (*Started, error) {
 		return nil, fmt.Errorf("the application of %s: %w", p.Name(), err)
 	}
 	if running, _ := p.Process.Running(); running && n.AppCommand != "" {
-		return &Started{Peer: *p, log: size, app: app}, nil
+		return &Started{Peer: *p, log: size, app: app, links: emulation.Dir(n.dir)}, nil
 	}
 	process, ended, err := launch(n.Binary, append([]string{"start", "--home", p.Home}, flags...), peerEnvironment(len(n.Peers)), p.Log())
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Name(), err)
 	}
 	p.Process = process
-	return &Started{Peer: *p, Ended: ended, log: size, app: app}, nil
+	return &Started{Peer: *p, Ended: ended, log: size, app: app, links: emulation.Dir(n.dir)}, nil
 }
 
 // fileSize returns the size of a file, or 0 if there is none.
@@ -251,6 +253,8 @@ func (s *Started) ask(ctx context.Context, client *api.Client, living int) (bool
 		return false, ""
 	case status.PeerId != s.Peer.ID:
 		return false, fmt.Sprintf("at %s answers %s, another peer", s.Peer.API, status.PeerId)
+	case s.links.IsPartitioned(): // the peer may be unable to become ready
+		return true, ""
 	case !status.Ready:
 		return false, "it says: " + status.Reason
 	case status.Height < s.minHeight:

@@ -6,6 +6,7 @@
 //
 //	DIR/testnet.json     the peers: addresses, process IDs, start times
 //	DIR/testnet.lock     locked by the process that changes the network
+//	DIR/testnet-links/   the emulated links, if there are any
 //	DIR/client.key       the key that signs submitted transactions
 //	DIR/acknowledged     IDs of the transactions that peers acknowledged
 //	DIR/peer-0/ …        home directories; 0 is the orderer
@@ -24,7 +25,9 @@
 //   - Each peer is the leader of its own session, so neither a closed terminal nor Ctrl-C reaches
 //     it.
 //   - If one peer of a new network fails to start, all are stopped.
-//   - Only the peer program knows the content of a home directory: peer init makes it.
+//   - Only the peer program knows the content of a home directory: peer init makes it. This package changes only
+//     the lines of the gossip settings in config.toml.
+//   - During a partition of emulated links, Up and Start wait only until the peers answer.
 //
 // Up, Start, Kill and Down lock the network only while they change it. A Session holds the lock until
 // its end.
@@ -217,6 +220,9 @@ func begin(cfg Config, open func(Config) (*Network, error)) (_ *Session, err err
 		return nil, err
 	}
 	n, err := open(cfg)
+	if err == nil && cfg.Prepare != nil {
+		err = cfg.Prepare(n)
+	}
 	if err != nil {
 		unlock()
 		return nil, err

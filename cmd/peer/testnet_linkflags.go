@@ -1,0 +1,128 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"grapevine/internal/p2p/emulation"
+	"grapevine/internal/p2p/link"
+	"grapevine/internal/text/amount"
+	"grapevine/testnet/local"
+)
+
+// The bounds of a link's values, which are those of scenarios.
+const (
+	minLinkRate  = 1e3
+	maxLinkRate  = 100e9
+	maxLinkDelay = 10 * time.Second
+)
+
+// linkFlags has a change of a link for each flag that was given.
+type linkFlags struct {
+	changes []func(*link.Link)
+}
+
+func addLinkFlags(flags *pflag.FlagSet) *linkFlags {
+	f := new(linkFlags)
+	flags.Func("latency", "emulated links: one-way `duration` between two peers, such as 50ms", f.setLatency)
+	flags.Func("bandwidth", "emulated links: `rate` of each peer, such as 20mbit, or 20mbit,100mbit for upload and download", f.setBandwidth)
+	flags.Func("loss", "emulated links: `share` of the packets to a peer that are lost, such as 0.01 or 1%", f.setLoss)
+	flags.Func("queue", "emulated links: longest `duration` that a packet waits for a busy link; at first "+link.DefaultQueue.String(), f.setQueue)
+	return f
+}
+
+func (f *linkFlags) add(change func(*link.Link)) { f.changes = append(f.changes, change) }
+
+func (f *linkFlags) setLatency(text string) error {
+	latency, err := parseLinkDelay(text, 0)
+	if err != nil {
+		return err
+	}
+	f.add(func(l *link.Link) { l.Latency = latency })
+	return nil
+}
+
+func (f *linkFlags) setQueue(text string) error {
+	queue, err := parseLinkDelay(text, time.Millisecond)
+	if err != nil {
+		return err
+	}
+	f.add(func(l *link.Link) { l.Queue = queue })
+	return nil
+}
+
+func (f *linkFlags) setLoss(text string) error {
+	loss, err := amount.ParseShare(text)
+	if err != nil || loss == 1 {
+		return errors.New("want 0 to less than 1, or 0% to less than 100%; peer testnet cut loses all packets")
+	}
+	f.add(func(l *link.Link) { l.Loss = loss })
+	return nil
+}
+
+func (f *linkFlags) setBandwidth(text string) error {
+	upText, downText, hasBoth := strings.Cut(text, ",")
+	if !hasBoth {
+		downText = upText
+	}
+
+	up, err := parseLinkRate(upText)
+	if err != nil {
+		return err
+	}
+	down, err := parseLinkRate(downText)
+	if err != nil {
+		return err
+	}
+	f.add(func(l *link.Link) { l.Up, l.Down = up, down })
+	return nil
+}
+
+func parseLinkDelay(text string, least time.Duration) (time.Duration, error) {
+	d, err := time.ParseDuration(strings.ReplaceAll(text, " ", "")) // results have a space before the unit
+	if err != nil || d < least || d > maxLinkDelay {
+		return 0, fmt.Errorf("want %v to %v, such as 50ms", least, maxLinkDelay)
+	}
+	return d, nil
+}
+
+func parseLinkRate(text string) (int64, error) {
+	rate, err := amount.Rates.Parse(text)
+	if err != nil || rate < minLinkRate || rate > maxLinkRate {
+		return 0, fmt.Errorf("want %s to %s, such as 20mbit", amount.Rates.Format(minLinkRate), amount.Rates.Format(maxLinkRate))
+	}
+	return rate, nil
+}
+
+// apply changes the links of some peers.
+func (f *linkFlags) apply(t *emulation.Table, peers []int) {
+	for _, change := range f.changes {
+		for _, i := range peers {
+			change(&t.Peers[i].Link)
+		}
+	}
+}
+
+// prepare gives a stopped testnet the links of the flags, if any was given. Healing returns to these links.
+func (f *linkFlags) prepare(ctx context.Context, dir emulation.Dir, n *local.Network) error {
+	if len(f.changes) == 0 {
+		return nil
+	}
+	describe := func(i int) (id, listen string) { return n.Peers[i].ID, n.Peers[i].Listen[0] }
+	if err := dir.Create(len(n.Peers), describe); err != nil {
+		return err
+	}
+
+	_, err := dir.Change(ctx, func(t *emulation.Table) {
+		for _, change := range f.changes {
+			change(&t.Usual)
+		}
+		f.apply(t, n.All())
+	})
+	return err
+}

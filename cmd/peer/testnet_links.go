@@ -1,0 +1,239 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"grapevine/cmd/internal/cli"
+	"grapevine/internal/p2p/emulation"
+	"grapevine/internal/p2p/link"
+	"grapevine/internal/text/amount"
+)
+
+const linkCommandHelp = `
+
+PEER is a number, a name such as peer-3, or leader. The testnet needs emulated links: see
+peer testnet up. When the command exits, all running peers follow the change. The change
+also holds after a restart.`
+
+func testnetCut() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "cut PEER…",
+		SuggestFor: []string{"partition", "split", "isolate"},
+		Short:      "Cut peers off, or split the network",
+		Long: `Cut peers off, until peer testnet heal. The named peers still reach each other, but no
+others. Each further cut makes another side. The peers' APIs remain reachable.` + linkCommandHelp,
+		Example: "  peer testnet cut leader\n  peer testnet cut 4 5 6",
+		Args:    cobra.MinimumNArgs(1),
+	}
+	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
+	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, args []string, n *network) error {
+		peers, err := n.peersOrAll(cmd.Context(), args)
+		if err != nil {
+			return err
+		}
+		if len(peers) == len(n.Peers) {
+			return cli.Usagef("a cut of all peers separates none: name only the peers of one side")
+		}
+		return n.changeLinks(cmd, out, func(t *emulation.Table) { t.Cut(peers) })
+	})
+	return cmd
+}
+
+func testnetLink() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "link [PEER…]",
+		Short: "Change the latency, bandwidth or loss of peers' links",
+		Long: `Change the links of the named peers, or of all peers, until peer testnet heal. Values
+without a flag remain. Between peers with different latencies, the mean applies.` + linkCommandHelp,
+		Example: "  peer testnet link 3 --bandwidth 1mbit\n  peer testnet link --loss 5%",
+	}
+	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
+	flags := addLinkFlags(cmd.Flags())
+	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, args []string, n *network) error {
+		if len(flags.changes) == 0 {
+			return cli.Usagef("nothing to change: want --latency, --bandwidth, --loss or --queue; peer testnet status shows the links")
+		}
+		peers, err := n.peersOrAll(cmd.Context(), args)
+		if err != nil {
+			return err
+		}
+		return n.changeLinks(cmd, out, func(t *emulation.Table) { flags.apply(t, peers) })
+	})
+	return cmd
+}
+
+func testnetHeal() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "heal [PEER…]",
+		Short: "Undo cuts and changes of links",
+		Long: `Undo peer testnet cut and peer testnet link for the named peers, or for all peers. After a
+long cut the peers need some seconds to connect again.` + linkCommandHelp,
+		Example: "  peer testnet heal\n  peer testnet heal peer-3",
+	}
+	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
+	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, args []string, n *network) error {
+		peers, err := n.peersOrAll(cmd.Context(), args)
+		if err != nil {
+			return err
+		}
+		return n.changeLinks(cmd, out, func(t *emulation.Table) {
+			for _, i := range peers {
+				t.Peers[i].Link = t.Usual
+			}
+		})
+	})
+	return cmd
+}
+
+// peersOrAll returns the numbers of the peers that arguments name, each once. No arguments name all peers.
+func (n *network) peersOrAll(ctx context.Context, args []string) ([]int, error) {
+	if len(args) == 0 {
+		return n.All(), nil
+	}
+
+	var peers []int
+	for _, arg := range args {
+		i, err := n.peer(ctx, arg)
+		if err != nil {
+			return nil, err
+		}
+		peers = append(peers, i)
+	}
+	slices.Sort(peers)
+	return slices.Compact(peers), nil
+}
+
+// changeLinks edits the links, and prints them when the peers follow.
+func (n *network) changeLinks(cmd *cobra.Command, out *cli.Output, edit func(*emulation.Table)) error {
+	t, err := emulation.Dir(n.dir).Change(cmd.Context(), edit)
+	if errors.Is(err, emulation.ErrNoLinks) {
+		return cli.Refused(fmt.Errorf("%w: restart it with links, which keeps its chain: peer testnet down --dir %[2]s && peer testnet up --dir %[2]s --latency 50ms",
+			err, cli.ShellQuoted(n.dir)))
+	}
+	if err != nil {
+		return err
+	}
+
+	links := newLinksView(t)
+	return out.Print(cmd, links, links.print)
+}
+
+// linksView is the output about a testnet's links.
+type linksView struct {
+	Peers   []link.Link `json:"peers"`
+	Sides   [][]int     `json:"sides"`             // the groups of peers that reach each other
+	Warning string      `json:"warning,omitempty"` // that the machine cannot keep up
+}
+
+func newLinksView(t *emulation.Table) *linksView {
+	v := &linksView{Sides: t.Sides()}
+	for _, p := range t.Peers {
+		v.Peers = append(v.Peers, p.Link)
+	}
+	return v
+}
+
+// readLinks returns a testnet's links, or nil if it has none.
+func readLinks(dir emulation.Dir) (*linksView, error) {
+	t, err := dir.Read()
+	if errors.Is(err, emulation.ErrNoLinks) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	var recent emulation.Counts
+	for i := range t.Peers {
+		if state, isRunning := dir.State(i); isRunning {
+			recent.Add(state.Recent)
+		}
+	}
+	v := newLinksView(t)
+	v.Warning = recent.Warning()
+	return v, nil
+}
+
+// print prints the links, if there are any. Peers with equal links share a line.
+func (v *linksView) print(w io.Writer) {
+	if v == nil {
+		return
+	}
+
+	var texts []string
+	peersWith := map[string][]int{}
+	for i, l := range v.Peers {
+		text := linkText(l)
+		if peersWith[text] == nil {
+			texts = append(texts, text)
+		}
+		peersWith[text] = append(peersWith[text], i)
+	}
+	for _, text := range texts {
+		owners := "each peer"
+		if len(texts) > 1 {
+			owners = peersText(peersWith[text])
+		}
+		fmt.Fprintf(w, "link of %s: %s\n", owners, text)
+	}
+
+	if len(v.Sides) > 1 {
+		var sides []string
+		for _, side := range v.Sides {
+			sides = append(sides, peersText(side))
+		}
+		fmt.Fprintf(w, "partition: %s\n", strings.Join(sides, " | "))
+	}
+}
+
+// linkText describes a link with the words and units of its flags.
+func linkText(l link.Link) string {
+	text := "latency " + l.Latency.String()
+	if l.Up > 0 {
+		bandwidth := amount.Rates.Format(l.Up)
+		if l.Down != l.Up {
+			bandwidth += "," + amount.Rates.Format(l.Down)
+		}
+		text += fmt.Sprintf(", bandwidth %s, queue %v", bandwidth, l.Queue)
+	}
+	if l.Loss > 0 {
+		text += ", loss " + amount.FormatShare(l.Loss)
+	}
+	return text
+}
+
+// peersText returns a text such as "peer 1" or "peers 1, 2".
+func peersText(peers []int) string {
+	var numbers []string
+	for _, i := range peers {
+		numbers = append(numbers, strconv.Itoa(i))
+	}
+	if len(peers) == 1 {
+		return "peer " + numbers[0]
+	}
+	return "peers " + strings.Join(numbers, ", ")
+}
+
+// orderingSide returns the side of a partition on which most orderers run, and their number. No other side can commit blocks.
+func (all testnetOverview) orderingSide() (peers []int, orderers int) {
+	for _, side := range all.Links.Sides {
+		running := 0
+		for _, i := range side {
+			if all.Peers[i].isRunningOrderer() {
+				running++
+			}
+		}
+		if peers == nil || running > orderers {
+			peers, orderers = side, running
+		}
+	}
+	return peers, orderers
+}

@@ -1,37 +1,45 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"math"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/peer/internal/blocklog"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"
 )
 
+const testnetReportHelp = `Show how each block spread, according to the logs of all peers, and compare the ledgers.
+For the comparison the command requests from each peer every block that it holds. The
+exit code is 6 if the ledgers have forked, or if a peer is still behind after --timeout.
+
+A latency is the time from a block's creation to its acceptance by a peer other than the
+orderer. With --last the table, its totals and the JSON have only the last blocks. The
+command warns if the logs lack blocks. It does not compare the ledgers of peers that are
+down, so of a stopped testnet it reads only the logs.
+
+In JSON, asked is the number of compared peers, and down lists the others. If agree is
+false, then fork is the height of a fork, behind lists peers, or no peer was asked.`
+
 func testnetReport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report",
 		Short: "Show how each block spread, and compare the ledgers",
-		Long: `Show how each block spread, according to the logs of all peers, and compare the ledgers.
-For the comparison the command requests from each peer every block that it holds. The
-exit code is 6 if ledgers differ, or if a peer does not reach the height of the others
-before the time limit --timeout.
-
-A latency is the time from a block's creation to its acceptance by a peer other than the
-orderer. With --last the table, its totals and the JSON have only the last blocks. The
-command names the peers that are down, and does not compare their ledgers. In JSON, asked
-is the number of compared peers, and down lists the others.`,
+		Long:  testnetReportHelp,
 		Example: `  peer testnet report
   peer testnet report --last 20
+  peer testnet report --by-peer
   peer testnet report --html spread.html
   peer testnet report -o json | jq '.agree, .blocks[-1].p95_ms'`,
 		Args: cobra.NoArgs,
@@ -39,45 +47,102 @@ is the number of compared peers, and down lists the others.`,
 	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
 	last := 0
 	cmd.Flags().Var(cli.Count(&last, 0, math.MaxInt32), "last", "number of blocks to show, counted from the tip; 0: all")
+	byPeer := cmd.Flags().Bool("by-peer", false, "show a row for each peer, with the number and the heights of the blocks that came in each way")
 	page := ""
 	cmd.Flags().Var(cli.Path(&page), "html", "file for a web page that replays how the blocks spread")
 	timeout := cmd.Flags().Duration("timeout", 10*time.Second, "how long a peer may take to reach the others' height")
 	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, _ []string, n *network) error {
-		up, down, err := n.runningPeers()
+		if *byPeer && out.IsJSON() {
+			return cli.Usagef("--by-peer with -o json: the flag selects a table, so leave one of them out")
+		}
+		r, finding, err := n.compareLedgers(cmd.Context(), *timeout)
 		if err != nil {
 			return err
 		}
-		finding, err := ledgers.Agree(cmd.Context(), up, *timeout)
+		logs, err := n.readBlockLogs(r.Down, finding.Heights)
 		if err != nil {
 			return err
 		}
-		facts, err := n.facts()
-		if err != nil {
-			return err
+		if r.Asked == 0 {
+			r.Height = slices.Max(logs.heights)
 		}
-		facts = report.Last(facts, last)
+		facts := report.Last(logs.facts, last)
+		r.Blocks = report.Merge(facts)
+
 		if page != "" {
 			if err := writeReplay(page, n.Network, facts); err != nil {
 				return err
 			}
 		}
-		r := report.Report{
-			Peers: len(n.Peers), Asked: len(up), Down: down,
-			Height: finding.Height, Agree: finding.OK(), Blocks: report.Merge(facts),
-		}
-		if err := out.Write(cmd, r, func(w io.Writer) error { return r.WriteTable(w, cli.Width(os.Stdout), report.Totals(facts)) }); err != nil || r.Agree {
+		err = out.Write(cmd, r, func(w io.Writer) error {
+			if *byPeer {
+				return r.WritePeers(w, cli.Width(os.Stdout), facts)
+			}
+			return r.WriteTable(w, cli.Width(os.Stdout), report.Totals(facts))
+		})
+		if err != nil {
 			return err
 		}
-		for _, p := range finding.Problems {
-			fmt.Fprintln(os.Stderr, p)
-		}
-		return cli.CheckFailed(errors.New("the ledgers do not agree"))
+		logs.warnOfGap(r, last)
+		return reportProblems(finding, *timeout)
 	})
 	return cmd
 }
 
-// runningPeers returns the peers whose processes run, and the numbers of the peers that are down. It prints a
-// message for each peer that is down.
+// compareLedgers compares the ledgers of the peers that run, and returns a report without blocks.
+func (n *network) compareLedgers(ctx context.Context, timeout time.Duration) (report.Report, ledgers.Finding, error) {
+	up, down, err := n.runningPeers()
+	r := report.Report{Peers: len(n.Peers), Asked: len(up), Down: down}
+	if errors.Is(err, errTestnetStopped) {
+		return r, ledgers.Finding{}, nil
+	}
+	if err != nil {
+		return r, ledgers.Finding{}, err
+	}
+
+	finding, err := ledgers.Agree(ctx, up, timeout)
+	if err != nil {
+		return r, finding, err
+	}
+	r.Height = finding.Height
+	r.Agree = finding.OK()
+	r.Fork = finding.Fork
+	for i, peer := range n.numbersExcept(down) {
+		if finding.Heights[i] < finding.Height {
+			r.Behind = append(r.Behind, peer)
+		}
+	}
+	return r, finding, nil
+}
+
+// numbersExcept returns the numbers of all peers but some.
+func (n *network) numbersExcept(omitted []int) (numbers []int) {
+	for i := range n.Peers {
+		if !slices.Contains(omitted, i) {
+			numbers = append(numbers, i)
+		}
+	}
+	return numbers
+}
+
+// reportProblems prints the problems of a comparison, and returns the command's error.
+func reportProblems(f ledgers.Finding, timeout time.Duration) error {
+	for _, p := range f.Problems {
+		fmt.Fprintln(os.Stderr, p)
+	}
+	switch {
+	case f.Fork > 0:
+		return cli.CheckFailed(fmt.Errorf("the ledgers have forked at height %d", f.Fork))
+	case !f.OK():
+		return cli.CheckFailed(fmt.Errorf("not every peer has reached height %d within %v: see peer testnet status, or raise --timeout", f.Height, timeout))
+	}
+	return nil
+}
+
+var errTestnetStopped = errors.New("no peer of the testnet runs")
+
+// runningPeers returns the peers whose processes run, and the numbers of the peers that are down. If all are down, it also returns
+// errTestnetStopped. Otherwise it prints a message for each peer that is down.
 func (n *network) runningPeers() (up []ledgers.Peer, down []int, err error) {
 	down = []int{}
 	for i, p := range n.trafficPeers() {
@@ -89,29 +154,103 @@ func (n *network) runningPeers() (up []ledgers.Peer, down []int, err error) {
 			up = append(up, p)
 		} else {
 			down = append(down, i)
-			fmt.Fprintf(os.Stderr, "%s is down, and is ignored\n", p.Name)
 		}
 	}
 	if len(up) == 0 {
-		return nil, nil, cli.Unreachable(errors.New("no peer of the testnet runs: " + n.startHint()))
+		return nil, down, cli.Unreachable(fmt.Errorf("%w: %s", errTestnetStopped, n.startHint()))
+	}
+
+	for _, i := range down {
+		fmt.Fprintf(os.Stderr, "%s is down, and is ignored\n", n.Peers[i].Name())
 	}
 	return up, down, nil
 }
 
-// facts returns the arrivals of blocks from the logs of all peers.
-func (n *network) facts() ([]report.Fact, error) {
-	var all []report.Fact
+// blockLogs is what the logs of a testnet say about blocks.
+type blockLogs struct {
+	facts   []report.Fact
+	heights []uint64 // by peer: the greatest height that it is known to have reached
+}
+
+// readBlockLogs reads the logs of all peers, given those that are down, and the heights of the others.
+func (n *network) readBlockLogs(down []int, heights []uint64) (*blockLogs, error) {
+	logs := &blockLogs{heights: make([]uint64, len(n.Peers))}
+	for i, peer := range n.numbersExcept(down) {
+		logs.heights[peer] = heights[i]
+	}
+
 	for _, p := range n.Peers {
-		facts, err := readFacts(p.Index, p.Log())
+		f, err := os.Open(p.Log())
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // the peer was never started
 		}
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, facts...)
+		err = logs.read(p.Index, f)
+		f.Close()
+		if err != nil {
+			return nil, err
+		}
 	}
-	return all, nil
+	return logs, nil
+}
+
+func (l *blockLogs) read(peer int, log io.Reader) error {
+	_, err := report.ReadLines(peer, log, func(line report.Line) {
+		var summary struct {
+			To uint64 `json:"to_height"`
+		}
+		switch {
+		case line.Fact != nil:
+			l.facts = append(l.facts, *line.Fact)
+			l.heights[peer] = max(l.heights[peer], line.Fact.Height)
+		case line.Msg == blocklog.SummaryMessage && line.Decode(&summary) == nil:
+			l.heights[peer] = max(l.heights[peer], summary.To)
+		}
+	})
+	return err
+}
+
+// warnOfGap prints a warning if the logs lack some of the last blocks, or if they may lack all.
+func (l *blockLogs) warnOfGap(r report.Report, last int) {
+	gap := l.gap(last)
+	if r.Asked == 0 && r.Height == 0 {
+		gap = "the logs mention no block"
+	}
+	if gap != "" {
+		fmt.Fprintf(os.Stderr, "%s: a peer omits blocks from its log if log_level is above info, or if log_blocks is summary\n", gap)
+	}
+}
+
+// gap says how many of the last blocks the logs have, or of all blocks if last is 0. It returns "" if no log lacks one.
+func (l *blockLogs) gap(last int) string {
+	tip := slices.Max(l.heights)
+	var skipped uint64
+	if last > 0 && uint64(last) < tip {
+		skipped = tip - uint64(last)
+	}
+
+	logged := make([][]uint64, len(l.heights)) // by peer
+	for _, f := range l.facts {
+		if f.Height > skipped {
+			logged[f.Peer] = append(logged[f.Peer], f.Height)
+		}
+	}
+
+	if got, want := countDistinct(slices.Concat(logged...)), int(tip-skipped); got < want {
+		return fmt.Sprintf("the logs have %d of %s", got, report.Count(want, "block"))
+	}
+	for peer, height := range l.heights {
+		if got, want := countDistinct(logged[peer]), int(height)-int(skipped); got < want {
+			return fmt.Sprintf("the log of peer %d has %d of %s", peer, got, report.Count(want, "block"))
+		}
+	}
+	return ""
+}
+
+func countDistinct(heights []uint64) int {
+	return len(slices.Compact(slices.Sorted(slices.Values(heights))))
 }
 
 // checkResult is the output of peer testnet check.

@@ -167,7 +167,10 @@ func TestTestnet(t *testing.T) {
 		t.Errorf("the second down printed %q", r.Out)
 	}
 	const again = "start it with peer testnet up --dir "
-	n.do(t, "report").Want(t, cli.ExitUnreachable, "peer 3 is down", again+cli.ShellQuoted(n.dir))
+	n.do(t, "check").Want(t, cli.ExitUnreachable, again+cli.ShellQuoted(n.dir))
+	if r = n.do(t, "report", "--by-peer").Want(t, cli.ExitOK); !strings.Contains(r.Out, " (1-") || !strings.Contains(r.Out, "the testnet is stopped") {
+		t.Errorf("the report of a stopped testnet is\n%s", r.Out)
+	}
 	n.do(t, "submit", file).Want(t, cli.ExitUnreachable, again+cli.ShellQuoted(n.dir))
 
 	peer(t, "status", "--dir", n.dir, "--peer", "2").Want(t, cli.ExitUnreachable, again+cli.ShellQuoted(n.dir))

@@ -41,6 +41,10 @@ type Finding struct {
 	Height   uint64   // the greatest height of the checked ledgers
 	Base     uint64   // the greatest base: below it, some ledger lacks blocks
 	Problems []string // at most mostProblems
+
+	// Only Agree sets these.
+	Heights []uint64 // the height of each peer, but at most Height
+	Fork    uint64   // the lowest height at which two ledgers have different blocks; 0: none
 }
 
 // OK says that no problem was found.
@@ -66,41 +70,47 @@ func Agree(ctx context.Context, peers []Peer, patience time.Duration) (Finding, 
 	if err != nil {
 		return f, err
 	}
-	longest := 0 // the peer with the oldest blocks, so that every other one is compared with it at as many heights as possible
-	for i, s := range states {
+	for _, s := range states {
 		f.Height, f.Base = max(f.Height, s.Height), max(f.Base, s.Base)
-		if s.Base < states[longest].Base {
-			longest = i
-		}
 	}
-	heights, err := reach(ctx, peers, f.Height, patience)
+	f.Heights, err = reach(ctx, peers, f.Height, patience)
 	if err != nil {
 		return f, err
 	}
 	ids := make([]map[uint64]string, len(peers))
 	err = Each(peers, func(i int, p Peer) error {
 		ids[i] = map[uint64]string{}
-		_, err := heldBlocks(ctx, p, 1, heights[i], api.TxsNone, func(b *apipb.Block) { ids[i][b.Header.Height] = b.Header.Id })
+		_, err := heldBlocks(ctx, p, 1, f.Heights[i], api.TxsNone, func(b *apipb.Block) { ids[i][b.Header.Height] = b.Header.Id })
 		return err
 	})
 	if err != nil {
 		return f, err
 	}
+
+	f.findForks(peers, ids)
 	for i, p := range peers {
-		if heights[i] < f.Height {
-			f.add("%s is at height %d, another peer at %d", p.Name, heights[i], f.Height)
+		if f.Heights[i] < f.Height {
+			f.add("%s is at height %d, another peer at %d", p.Name, f.Heights[i], f.Height)
 		}
-		compare(&f, p, ids[i], peers[longest], ids[longest])
 	}
 	return f, nil
 }
 
-// compare reports the first height at which two peers differ.
-func compare(f *Finding, p Peer, got map[uint64]string, q Peer, want map[uint64]string) {
-	for _, h := range slices.Sorted(maps.Keys(got)) {
-		if want[h] != "" && got[h] != want[h] {
-			f.add("at height %d %s has block %s, %s has %s", h, p.Name, got[h], q.Name, want[h])
-			return
+// findForks reports for each peer the first height at which it differs from the first peer that has a block there. No single peer can be the
+// reference, since it may be behind or pruned.
+func (f *Finding) findForks(peers []Peer, ids []map[uint64]string) {
+	for i, p := range peers {
+		for _, h := range slices.Sorted(maps.Keys(ids[i])) {
+			first := slices.IndexFunc(ids, func(held map[uint64]string) bool { return held[h] != "" })
+			if ids[i][h] == ids[first][h] {
+				continue
+			}
+
+			f.add("at height %d %s has block %s, %s has %s", h, p.Name, ids[i][h], peers[first].Name, ids[first][h])
+			if f.Fork == 0 || h < f.Fork {
+				f.Fork = h
+			}
+			break
 		}
 	}
 }

@@ -238,3 +238,19 @@ func TestAPeerThatIsNotThere(t *testing.T) {
 		t.Errorf("got %v, want an error that names the peer", err)
 	}
 }
+
+func TestPeerThatIsBehindHidesNoFork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		w.appendAll(t, w.tx(1, "a"))
+		w.append(t, 1, w.tx(2, "b"))
+		if f, err := Agree(t.Context(), w.peers, 0); err != nil || f.Fork != 0 || fmt.Sprint(f.Heights) != "[1 2 1]" {
+			t.Errorf("found %+v, %v: want two peers behind, and no fork", f, err)
+		}
+
+		w.append(t, 2, w.tx(2, "c"))
+		if f, err := Agree(t.Context(), w.peers, 0); err != nil || f.Fork != 2 {
+			t.Errorf("found %+v, %v: want a fork at height 2", f, err)
+		}
+	})
+}

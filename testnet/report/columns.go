@@ -77,12 +77,20 @@ func (r Report) WriteBlocks(w io.Writer, width int, t Total) error {
 
 // verdict says whether the compared ledgers agree, and lists the peers whose ledgers were not compared.
 func (r Report) verdict() string {
+	if r.Asked == 0 && len(r.Down) > 0 {
+		return fmt.Sprintf("%s, height %d in the logs: the testnet is stopped, so no ledger was compared", Count(r.Peers, "peer"), r.Height)
+	}
+
 	peers, article, unasked := Count(r.Peers, "peer"), "the", ""
 	if len(r.Down) > 0 {
-		peers, article, unasked = fmt.Sprintf("%d of %s", r.Asked, peers), "their", " ("+notAsked(r.Down)+")"
+		peers, article, unasked = fmt.Sprintf("%d of %s", r.Asked, peers), "their", " ("+subject(r.Down, "was", "were")+" not asked)"
 	}
 	result := article + " ledgers agree"
 	switch {
+	case r.Fork > 0:
+		result = strings.ToUpper(fmt.Sprintf("%s ledgers have forked at height %d", article, r.Fork))
+	case len(r.Behind) > 0:
+		result = subject(r.Behind, "is", "are") + " behind, on the same chain"
 	case !r.Agree:
 		result = strings.ToUpper(article + " ledgers do not agree")
 	case r.Asked == 1:
@@ -91,17 +99,17 @@ func (r Report) verdict() string {
 	return fmt.Sprintf("%s, height %d: %s%s", peers, r.Height, result, unasked)
 }
 
-// notAsked returns a clause that lists the peers that were not asked: "peers 1, 2 and 5 were not asked".
-func notAsked(peers []int) string {
+// subject lists peers, followed by the fitting form of a verb: "peers 1, 2 and 5 were".
+func subject(peers []int, singular, plural string) string {
 	last := len(peers) - 1
 	if last == 0 {
-		return fmt.Sprintf("peer %d was not asked", peers[0])
+		return fmt.Sprintf("peer %d %s", peers[0], singular)
 	}
 	var others []string
 	for _, p := range peers[:last] {
 		others = append(others, strconv.Itoa(p))
 	}
-	return fmt.Sprintf("peers %s and %d were not asked", strings.Join(others, ", "), peers[last])
+	return fmt.Sprintf("peers %s and %d %s", strings.Join(others, ", "), peers[last], plural)
 }
 
 // Count returns a number with a noun, which gets a plural s if necessary: 1 peer, 2 peers.

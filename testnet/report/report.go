@@ -42,13 +42,15 @@ import (
 )
 
 // Report says how a network's blocks spread, and whether the ledgers agree. Height and Agree
-// cover only the peers that were asked.
+// cover only the peers that were asked. If all are down, Height is that of the logs.
 type Report struct {
 	Peers  int     `json:"peers"`
 	Asked  int     `json:"asked"` // number of peers whose ledgers were compared
 	Down   []int   `json:"down"`  // numbers of the peers that were not asked
 	Height uint64  `json:"height"`
-	Agree  bool    `json:"agree"`
+	Agree  bool    `json:"agree"`            // the ledgers were compared, and have the same blocks up to Height
+	Behind []int   `json:"behind,omitempty"` // numbers of the asked peers that have not reached Height
+	Fork   uint64  `json:"fork,omitempty"`   // the lowest height at which two ledgers have different blocks; 0: none
 	Blocks []Block `json:"blocks"`
 }
 

@@ -192,6 +192,9 @@ func TestVerdict(t *testing.T) {
 		{Report{Peers: 4, Asked: 3, Down: []int{3}, Height: 61, Agree: true}, "3 of 4 peers, height 61: their ledgers agree (peer 3 was not asked)"},
 		{Report{Peers: 4, Asked: 2, Down: []int{0, 3}, Height: 61}, "2 of 4 peers, height 61: THEIR LEDGERS DO NOT AGREE (peers 0 and 3 were not asked)"},
 		{Report{Peers: 4, Asked: 1, Down: []int{0, 2, 3}, Height: 61, Agree: true}, "1 of 4 peers, height 61: its ledger was compared with no other (peers 0, 2 and 3 were not asked)"},
+		{Report{Peers: 7, Asked: 7, Height: 14, Behind: []int{5, 6}}, "7 peers, height 14: peers 5 and 6 are behind, on the same chain"},
+		{Report{Peers: 7, Asked: 7, Height: 14, Behind: []int{5}, Fork: 9}, "7 peers, height 14: THE LEDGERS HAVE FORKED AT HEIGHT 9"},
+		{Report{Peers: 2, Down: []int{0, 1}, Height: 14}, "2 peers, height 14 in the logs: the testnet is stopped, so no ledger was compared"},
 		{Report{Peers: 1, Asked: 1, Height: 2, Agree: true}, "1 peer, height 2: its ledger was compared with no other"},
 	} {
 		if got := c.r.verdict(); got != c.want {
@@ -325,4 +328,26 @@ func ExampleReport_WriteTable_shards() {
 	//      1  aa000000  4000  1.0 MiB    3/3  130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0        0.00       1040   1.5  4.0 KiB
 	//  total   1 block  4000  1.0 MiB         130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0        0.00       1040   1.5  4.0 KiB
 	// 3 peers, height 1: the ledgers agree
+}
+
+func ExampleReport_WritePeers() {
+	var facts []Fact
+	for via, heights := range map[arrival.Via][]uint64{arrival.Push: {1, 2, 6, 8, 10}, arrival.Pull: {7, 9}, arrival.CatchUp: {3, 4, 5}} {
+		for _, height := range heights {
+			id := [32]byte{byte(height)}
+			facts = append(facts,
+				Fact{Peer: 0, Height: height, ID: id, Via: arrival.Own},
+				Fact{Peer: 1, Height: height, ID: id, Via: via, Latency: time.Millisecond})
+		}
+	}
+	r := Report{Peers: 2, Asked: 2, Height: 10, Agree: true}
+	if err := r.WritePeers(os.Stdout, 0, facts); err != nil {
+		panic(err)
+	}
+	// Output:
+	//  peer     p50     max  own        push              pull      catch-up
+	//     0       –       –  10 (1-10)  0                 0         0
+	//     1  1.0 ms  1.0 ms  0          5 (1-2, 6, 8, …)  2 (7, 9)  3 (3-5)
+	// total  1.0 ms  1.0 ms  10         5                 2         3
+	// 2 peers, height 10: the ledgers agree
 }

@@ -10,6 +10,9 @@ import (
 	"grapevine/internal/text/logline"
 )
 
+// SummaryMessage is the message of a line that summarizes blocks.
+const SummaryMessage = "blocks accepted"
+
 // Handler summarizes a node's lines about accepted blocks, and passes all other lines on. The handlers that WithAttrs and WithGroup derive
 // from it summarize nothing.
 type Handler struct {
@@ -57,7 +60,7 @@ func (h *Handler) write(s Summary, exists bool) {
 	}
 	h.timer.Stop()
 	h.timer = nil
-	slog.New(h.Handler).Info("blocks accepted", "from_height", s.From, "to_height", s.To, "txs", s.Txs, "bytes", s.Bytes, "latency_p50", s.P50, "latency_max", s.Max)
+	slog.New(h.Handler).Info(SummaryMessage, "from_height", s.From, "to_height", s.To, "txs", s.Txs, "bytes", s.Bytes, "latency_p50", s.P50, "latency_max", s.Max)
 }
 
 // arrivalOf reads the attributes of arrival.Accepted.Attrs.

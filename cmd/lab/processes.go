@@ -22,31 +22,39 @@ import (
 
 // processRunner runs networks of peer processes.
 type processRunner struct {
-	dir     string        // directory with a subdirectory for each protocol's network; "": a temporary directory
-	timeout time.Duration // how long the peers may take to be ready
-	binary  string        // path of the peer program; "": findPeer searches for it
+	dir      string        // directory with a subdirectory for each protocol's network; "": a temporary directory
+	timeout  time.Duration // how long the peers may take to be ready
+	binary   string        // path of the peer program; "": findPeer searches for it
+	hasLinks bool          // the scenario's links are emulated
+	warning  string        // about the last run
 }
 
 func (p *processRunner) addFlags(flags *pflag.FlagSet) {
 	flags.Var(cli.Path(&p.dir), "dir", "processes: directory for the networks, with a subdirectory for each protocol (default: a temporary directory)")
 	flags.DurationVar(&p.timeout, "timeout", time.Minute, "processes: how long the peers may take to be ready")
 	flags.Var(cli.Path(&p.binary), "peer-binary", "processes: path of the peer program (default: peer in the directory of lab, else peer on PATH)")
+	flags.BoolVar(&p.hasLinks, "links", false, "processes: emulate the scenario's links and their faults")
 }
 
 // Flags of lab run that only some worlds support.
 var (
-	processFlags = []string{"dir", "timeout", "peer-binary"}        // only in the world "processes"
-	linkFlags    = []string{"warm", "bandwidth", "latency", "loss"} // in all other worlds
+	processFlags = []string{"dir", "timeout", "peer-binary", "links"} // only in the world "processes"
+	linkFlags    = []string{"warm", "bandwidth", "latency", "loss"}   // in all other worlds
 )
 
 // linksIgnored explains why the world "processes" does not support linkFlags.
-const linksIgnored = "peers are on loopback, so the scenario's links are ignored, and so is warm, since gossip brings all transactions to all pools before a block is made"
+const linksIgnored = "peers are on loopback, so the scenario's links are ignored without --links, and so is warm, since " + alwaysWarm
+
+const alwaysWarm = "gossip brings all transactions to all pools before a block is made"
 
 // checkFlags returns an error for flags that the simulation's world does not support.
 func (s *simulation) checkFlags(given *pflag.FlagSet) error {
 	unsupported, why := processFlags, "there are no processes"
 	if s.world.name == scenario.Processes {
 		unsupported, why = linkFlags, linksIgnored
+		if hasLinks, _ := given.GetBool("links"); hasLinks {
+			unsupported, why = []string{"warm"}, alwaysWarm
+		}
 	}
 	if i := slices.IndexFunc(unsupported, given.Changed); i >= 0 {
 		return cli.Usagef("--%[1]s means nothing in the world %[2]q, where %[3]s: leave --%[1]s out, or use another --world", unsupported[i], s.world.name, why)
@@ -54,10 +62,22 @@ func (s *simulation) checkFlags(given *pflag.FlagSet) error {
 	return nil
 }
 
+// check refuses a plan that processes cannot play.
+func (p *processRunner) check(plan *scenario.Plan, _ string) error {
+	if p.hasLinks {
+		return processes.WithLinks{}.Check(plan)
+	}
+	return processes.Check(plan)
+}
+
 // run runs a scenario with one protocol, in a network of peer processes.
 func (p *processRunner) run(ctx context.Context, plan *scenario.Plan, protocol string, progress func(float64)) (*outcome.Outcome, error) {
 	cfg := local.Config{Dir: filepath.Join(p.dir, protocol), Binary: p.binary, Patience: p.timeout}
-	o, err := processes.Run(ctx, cfg, plan, protocol, progress)
+	run := processes.Run
+	if p.hasLinks {
+		run = processes.WithLinks{Warn: func(message string) { p.warning = message }}.Run
+	}
+	o, err := run(ctx, cfg, plan, protocol, progress)
 	return o, withExitCode(err)
 }
 
@@ -83,9 +103,19 @@ func (p *processRunner) runSimulation(cmd *cobra.Command, s *simulation, run fun
 		}
 		s.replayFlags = append(s.replayFlags, "--dir", p.dir)
 	}
+	if p.hasLinks {
+		s.replayFlags = append(s.replayFlags, "--links")
+	}
+
 	return p.withDir("lab-run-", func() error {
-		fmt.Fprintln(cmd.ErrOrStderr(), linksIgnored)
-		return run()
+		if !p.hasLinks {
+			fmt.Fprintln(cmd.ErrOrStderr(), linksIgnored)
+		}
+		err := run()
+		if p.warning != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+p.warning)
+		}
+		return err
 	})
 }
 

@@ -56,6 +56,35 @@ func printLogsOnFailure(t *testing.T, dir string, peers int) {
 	}
 }
 
+func TestProcessesWithLinks(t *testing.T) {
+	testkit.Slow(t)
+	file := scene(t, 8, `load.tx_rate = 20
+load.tx_peers = [1]
+load.arrivals = "random"
+link.queue = "50ms"
+settings.min_block_interval = "200ms"
+fault = [{kind = "cut", at = "1s", for = "1s", peers = [2]}, {kind = "cut", at = "0s", peers = [3]}]
+`)
+	dir := filepath.Join(t.TempDir(), "runs")
+	printLogsOnFailure(t, dir, 4)
+	r := onPeers(t, file, "--links", "--latency", "80ms", "--loss", "1%", "--dir", dir, "-o", "json").Want(t, cli.ExitOK)
+	var rows []outcome.Row
+	if err := json.Unmarshal([]byte(r.Out), &rows); err != nil || len(rows) != 1 {
+		t.Fatalf("printed %s, %v", r.Out, err)
+	}
+
+	if got := rows[0]; !(got.P50 >= 80) || len(got.Rejoins) != 1 { // no machine is faster than its links
+		t.Errorf("the row is %+v: want a latency of at least 80 ms, and one peer that has returned", got)
+	}
+	home := filepath.Join(dir, "grapevine", "peer-3")
+	if strings.Count(clitest.Read(t, home, "peer.log"), "block accepted") >= rows[0].Blocks {
+		t.Error("all blocks have reached the peer that is still cut off")
+	}
+	if !strings.Contains(clitest.Read(t, home, "genesis.json"), "min_block_interval") {
+		t.Error("the genesis has no min_block_interval")
+	}
+}
+
 func TestProcesses(t *testing.T) {
 	testkit.Slow(t)
 	file := scene(t, 4, "fault = [{kind = \"crash\", at = \"1200ms\", for = \"700ms\", peers = [2]}, {kind = \"join\", at = \"1500ms\", peers = [3]}]\n")
@@ -218,6 +247,7 @@ func TestProcessesUsage(t *testing.T) {
 		{"growth --peers 10", cli.ExitUsage, []string{`membership = "static"`}},
 		{"small --warm 0.5", cli.ExitUsage, []string{`--warm means nothing in the world "processes"`, "peers are on loopback"}},
 		{"small --latency 5ms", cli.ExitUsage, []string{"--latency means nothing"}},
+		{"small --links --warm 0.5", cli.ExitUsage, []string{"--warm means nothing"}},
 		{"small --peer-binary none/peer", cli.ExitNotFound, []string{"--peer-binary", "none/peer"}},
 		{"small --protocol gossipsub", cli.ExitUsage, []string{`"gossipsub"`, `"processes", which has grapevine`, "--world packets"}},
 		{"small --plot a.pdf", cli.ExitUsage, []string{".svg, .png or .html"}},

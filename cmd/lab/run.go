@@ -71,7 +71,10 @@ these meanings:
   crash    SIGKILL; after the duration "for" the peer restarts with its ledger
   join     the peer starts later
   links, classes, regions
-           are ignored: all peers are on loopback
+           are ignored, unless --links emulates them; the peers then use only
+           QUIC, and each link has drop-tail queues, by default of 100ms
+  cut, loss, slow, delay
+           need --links
   other faults, accepting, leaders, load.extra
            are an error; the world "events" supports all of them
 
@@ -93,6 +96,7 @@ func runCommand(worlds []world, p *processRunner) *cobra.Command {
   lab run --world packets --protocol grapevine,gossipsub --plot compared.png
   lab run mine.toml --loss 0.2 --dead 0.3 --seed 7 -o json | jq '.[].p99_ms'
   lab run crash --world processes --peers 10
+  lab run partition --world processes --links --peers 7
   lab run crowd --world processes --peers 8 --blocks 40 --dir /tmp/crowd
   peer testnet up --dir /tmp/crowd/grapevine      restarts the peers of that run`,
 		Args:              cobra.MaximumNArgs(1),

@@ -35,7 +35,7 @@ func worlds(p *processRunner) []world {
 	return []world{
 		{scenario.Events, events.Protocols(), events.Check, runEvents},
 		{scenario.Packets, packets.Protocols(), packets.Check, packets.Run},
-		{scenario.Processes, processes.Protocols(), func(plan *scenario.Plan, _ string) error { return processes.Check(plan) }, p.run},
+		{scenario.Processes, processes.Protocols(), p.check, p.run},
 	}
 }
 

@@ -33,7 +33,7 @@ func (w *world) finish(ctx context.Context) error {
 	}
 	for k, i := range running {
 		p := &w.out.Peers[i]
-		p.Alive, p.Height = true, states[k].Height
+		p.Alive, p.Height = !w.isCutOff(i), states[k].Height
 		if p.Height > 0 {
 			if p.ID, err = block.ParseID(states[k].TipId); err != nil {
 				return fmt.Errorf("%s: %w", w.net.Peers[i].Name(), err)
@@ -44,10 +44,21 @@ func (w *world) finish(ctx context.Context) error {
 		return err
 	}
 	w.out.SetStandstill(w.plan)
-	if err := w.recordUsers(ctx, running[0]); err != nil {
+
+	complete := w.atTip(running)
+	if err := w.recordUsers(ctx, complete[0]); err != nil {
 		return err
 	}
-	return w.checkAcknowledged(ctx, running)
+	return w.checkAcknowledged(ctx, complete)
+}
+
+// atTip returns those of the peers that have the whole chain. A peer that is only behind has lost no transaction.
+func (w *world) atTip(peers []int) []int {
+	var tip uint64
+	for _, i := range peers {
+		tip = max(tip, w.out.Peers[i].Height)
+	}
+	return slices.DeleteFunc(slices.Clone(peers), func(i int) bool { return w.out.Peers[i].Height < tip })
 }
 
 // readLogs reads all peers' logs: first for the blocks that were made, then for the arrivals at each peer.

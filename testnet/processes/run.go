@@ -17,7 +17,7 @@
 //   - If there are several orderers, the request goes to their leader. The next planned block's
 //     transactions are submitted only after the block: otherwise a new leader would put the
 //     transactions of several planned blocks into one block.
-//   - Links, classes and regions are ignored. Faults that need links are refused.
+//   - Run ignores links, classes and regions, and refuses faults that need links. WithLinks emulates them.
 //   - A crash is SIGKILL. A peer counts as running from the start of its process, so its
 //     latencies include its start-up time.
 //   - The peers measure the latencies of blocks. All of them read the same machine's clock.
@@ -33,6 +33,7 @@
 package processes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/p2p/emulation"
 	"grapevine/testnet/local"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -64,6 +66,8 @@ type world struct {
 	due         chan int          // numbers of the blocks whose transactions are due for submission
 	out         *outcome.Outcome
 	txs         outcome.TxRecorder
+	dir         emulation.Dir
+	links       *links // nil: the peers are on plain loopback
 
 	mu           sync.Mutex
 	acknowledged []block.ID // guarded by mu; transactions
@@ -84,8 +88,28 @@ const (
 // which must not hold a testnet. The plan sets the number of peers and their settings. Run calls
 // progress, unless it is nil, with the share done, 0…1. When Run returns, all processes have ended;
 // their logs and ledgers remain.
-func Run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol string, progress func(float64)) (_ *outcome.Outcome, err error) {
-	if err := Check(plan); err != nil {
+func Run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol string, progress func(float64)) (*outcome.Outcome, error) {
+	return run(ctx, cfg, plan, protocol, progress, nil)
+}
+
+// WithLinks is this world with the plan's links and their faults. The peers then use only QUIC. Each link has drop-tail queues, of
+// 100 ms unless the plan sets their length. The links end with the run.
+type WithLinks struct {
+	// Warn, unless it is nil, is called after a run during which the machine could not keep up with the links.
+	Warn func(message string)
+}
+
+// Run is the function Run with links.
+func (l WithLinks) Run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol string, progress func(float64)) (*outcome.Outcome, error) {
+	return run(ctx, cfg, plan, protocol, progress, &l)
+}
+
+// Check refuses a plan that this world cannot play, even with links.
+func (WithLinks) Check(plan *scenario.Plan) error { return check(plan, true) }
+
+// run plays a plan, on plain loopback if with is nil.
+func run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol string, progress func(float64), with *WithLinks) (_ *outcome.Outcome, err error) {
+	if err := check(plan, with != nil); err != nil {
 		return nil, err
 	}
 	w, err := newWorld(cfg, plan, protocol, progress)
@@ -93,6 +117,13 @@ func Run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol st
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.close(err == nil)) }()
+
+	if with != nil {
+		if err := w.createLinks(ctx); err != nil {
+			return nil, err
+		}
+		defer w.warnOfLateness(with.Warn)
+	}
 	if err := w.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -107,6 +138,7 @@ func newWorld(cfg local.Config, plan *scenario.Plan, protocol string, progress f
 	plan = plan.WithLeaders(nil)
 	cfg.Peers, cfg.Orderers, cfg.Settings = plan.Peers, plan.Orderers, settings(plan)
 	cfg.Ordering = plan.OrderingType()
+	cfg.MinBlockInterval = cmp.Or(plan.Settings.MinBlockInterval.D(), cfg.MinBlockInterval)
 	cfg.Own = func(peer int) map[string]string {
 		return map[string]string{"seed": fmt.Sprint(plan.Random("node", uint64(peer)).Int64())}
 	}
@@ -119,7 +151,7 @@ func newWorld(cfg local.Config, plan *scenario.Plan, protocol string, progress f
 		ends += max(1, len(e.Peers)) // a fault of the leader has no peer yet
 	}
 	w := &world{
-		plan: plan, net: net, running: make([]*local.Started, plan.Peers), pastTraffic: make([]outcome.Traffic, plan.Peers),
+		plan: plan, net: net, dir: emulation.Dir(cfg.Dir), running: make([]*local.Started, plan.Peers), pastTraffic: make([]outcome.Traffic, plan.Peers),
 		due: make(chan int, len(plan.Events)), out: outcome.New(plan, scenario.Processes, protocol),
 	}
 	w.out.Sampled = true
@@ -174,15 +206,18 @@ func (w *world) Apply(ctx context.Context, e scenario.Event) (err error) {
 		err = w.kill(ctx, e.Peers)
 	case scenario.Start:
 		_, err = w.start(e.Peers)
+	case scenario.Partition, scenario.Heal, scenario.SetLoss, scenario.SetRate, scenario.SetDelay, scenario.FailLink, scenario.MendLink:
+		w.links.apply(e)
+		_, err = w.dir.Change(ctx, w.links.fill)
 	default:
 		panic(fmt.Sprintf("processes: event of kind %d: Check must refuse its fault", e.Kind))
 	}
 	return err
 }
 
-// Settled implements schedule.World: all running peers have the same height and empty pools.
+// Settled implements schedule.World: all reachable peers have the same height and empty pools.
 func (w *world) Settled(ctx context.Context) bool {
-	states, err := w.states(ctx, w.up())
+	states, err := w.states(ctx, slices.DeleteFunc(w.up(), w.isCutOff))
 	if err != nil {
 		return false // a peer is still starting
 	}
@@ -244,6 +279,9 @@ func (w *world) close(successful bool) error {
 	for _, p := range w.peers {
 		p.Client.Close()
 	}
+	if w.links != nil { // the commands of a testnet could not change the plan's paths
+		err = errors.Join(err, w.dir.Remove())
+	}
 	return err
 }
 
@@ -256,10 +294,17 @@ func Protocols() []string { return []string{scenario.Grapevine} }
 const leastInterval = time.Second
 
 // Check refuses a plan that this world cannot play.
-func Check(plan *scenario.Plan) error {
+func Check(plan *scenario.Plan) error { return check(plan, false) }
+
+func check(plan *scenario.Plan, hasLinks bool) error {
 	for i, f := range plan.Faults {
-		if f.Kind != scenario.Crash && f.Kind != scenario.Join {
-			return fmt.Errorf("fault[%d] (%s): processes have no simulated links: want %s or %s", i, f.Kind, scenario.Crash, scenario.Join)
+		switch {
+		case f.Hostile():
+			return fmt.Errorf("fault[%d] (%s): processes are honest: leave it out", i, f.Kind)
+		case f.Kind == scenario.Cut && f.Between != nil && f.At == 0:
+			return fmt.Errorf("fault[%d] (%s) between two peers at 0s: all processes connect before the run: want a later time", i, f.Kind)
+		case !hasLinks && f.Kind != scenario.Crash && f.Kind != scenario.Join:
+			return fmt.Errorf("fault[%d] (%s): processes have no simulated links: want %s or %s, or lab run --links", i, f.Kind, scenario.Crash, scenario.Join)
 		}
 	}
 	sizes := slices.Compact(slices.Clone(plan.Load.BlockSizes))

@@ -63,6 +63,9 @@ func (d Dir) Create(peers int, describe func(peer int) (id, listen string)) erro
 	return d.write(t)
 }
 
+// Remove deletes the links of a stopped testnet.
+func (d Dir) Remove() error { return os.RemoveAll(d.path("")) }
+
 // Read returns the testnet's table, or ErrNoLinks.
 func (d Dir) Read() (*Table, error) {
 	raw, err := os.ReadFile(d.path(tableFile))

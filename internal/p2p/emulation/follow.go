@@ -70,7 +70,11 @@ func (e *Endpoint) ListenPacket(address *net.UDPAddr) (net.PacketConn, error) {
 		return nil, err
 	}
 	_ = conn.SetReadBuffer(bufferBytes) // what a smaller buffer drops is counted in Counts.Late
+	return e.wrap(conn)
+}
 
+// wrap puts a socket at the endpoint's address behind the peer's link.
+func (e *Endpoint) wrap(conn *net.UDPConn) (net.PacketConn, error) {
 	f := &follower{socket: &socket{conn: conn, shaper: newShaper(e.peer, time.Now())}, endpoint: e}
 	if err := f.open(); err != nil {
 		f.release()

@@ -9,3 +9,4 @@ run docs/testnet.md#reading-the-logs 1
 run docs/testnet.md#how-blocks-have-spread 1
 run docs/testnet.md#the-leader-fails 1
 run docs/testnet.md#the-leader-fails 2
+follow docs/testnet.md#links 1

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"grapevine/api/apipb"
+	"grapevine/cmd/internal/cli"
+	"grapevine/internal/test/testkit"
+)
+
+// prints runs a command of the testnet, which must succeed and print the texts.
+func (n testnet) prints(t *testing.T, line string, texts ...string) {
+	t.Helper()
+	out := n.do(t, strings.Fields(line)...).Want(t, cli.ExitOK).Out
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			t.Errorf("%s prints\n%s\nand not %q", line, out, text)
+		}
+	}
+}
+
+func (n testnet) statusOf(t *testing.T, i int) *apipb.GetStatusResponse {
+	opened := testkit.Must(openNetwork(n.dir))
+	defer opened.close()
+	return testkit.Must(opened.clients[i].Status(t.Context()))
+}
+
+func TestImpossibleLinksAreRefusedWithTheirRange(t *testing.T) {
+	n := testnet{filepath.Join(t.TempDir(), "net")}
+	for flag, says := range map[string]string{
+		"--latency=-1ms":            "0s to 10s",
+		"--latency=50":              "0s to 10s",
+		"--queue=0s":                "1ms to 10s",
+		"--bandwidth=0":             "1kbit to 100gbit",
+		"--bandwidth=1mbit,101gbit": "1kbit to 100gbit",
+		"--loss=1":                  "less than 100%",
+		"--loss=NaN":                "less than 100%",
+	} {
+		n.do(t, "up", flag).Want(t, cli.ExitUsage, says)
+	}
+}
+
+func TestLinksAndTheChainSurviveRestarts(t *testing.T) {
+	testkit.Slow(t)
+	timeout := " --timeout=" + hang.String()
+	n := newTestnet(t, 3, "--fanout", "1", "--block-timeout", "10ms")
+	commit := []string{"submit", n.lines(t, 1), "--wait", "--timeout", hang.String()}
+	n.do(t, commit...).Want(t, cli.ExitOK)
+	n.do(t, "submit", "hello").Want(t, cli.ExitNotFound, "echo hello | peer testnet submit -")
+	n.do(t, "cut", "2").Want(t, cli.ExitRefused, "no emulated links", "--latency")
+
+	n.prints(t, "down")
+	n.prints(t, "up --latency 5ms --mode pull --fanout 2 --block-timeout 10ms"+timeout, "link of each peer: latency 5ms\n")
+	if s := n.statusOf(t, 2); s.Mode != "pull" || s.Height != 1 {
+		t.Errorf("the mode is %s at height %d: want pull, and the old chain", s.Mode, s.Height)
+	}
+
+	n.do(t, "cut", "peer-3").Want(t, cli.ExitNotFound, "0 to 2")
+	n.do(t, "cut", "leader", "1", "peer-2").Want(t, cli.ExitUsage, "separates none")
+	n.do(t, "link", "1").Want(t, cli.ExitUsage, "nothing to change")
+	const narrow = "link of peer 0: latency 5ms, bandwidth 5mbit,9mbit, queue 10ms, loss 1%\n"
+	const partition = "partition: peers 0, 1 | peer 2\n"
+	n.prints(t, "link leader --bandwidth 5Mbit/s,9mbit --queue 10ms --loss 1%", narrow)
+	n.prints(t, "cut peer-2", partition)
+
+	n.prints(t, "kill peer-2")
+	n.prints(t, "start peer-2"+timeout, "still partitioned")
+	n.do(t, commit...).Want(t, cli.ExitOK, "ignored: peer 2")
+	n.prints(t, "down")
+	n.prints(t, "up"+timeout, "still partitioned")
+	n.prints(t, "status", narrow, partition)
+	s := n.statusOf(t, 2)
+	hasTCP := slices.ContainsFunc(s.Addrs, func(a string) bool { return strings.Contains(a, "/tcp/") })
+	if s.Height != 1 || s.Neighbours != 0 || hasTCP {
+		t.Errorf("the peer has a way around the cut: %v", s)
+	}
+
+	n.prints(t, "heal", "link of each peer: latency 5ms\n")
+	n.prints(t, "check --acknowledged"+timeout, "3 ledgers at height 2 agree")
+	n.prints(t, "down --remove")
+	n.prints(t, "up -n 1"+timeout)
+	n.do(t, "heal").Want(t, cli.ExitRefused, "no emulated links")
+}

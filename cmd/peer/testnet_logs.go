@@ -13,14 +13,16 @@ func testnetLogs() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "logs [PEER…]",
 		Short: "Show the logs of the peers, or follow them",
-		Long: `Show the logs of all peers, or of those with the given numbers, merged by time. The testnet
-may be down. Each peer logs the line "block accepted" for each block, with the way by which
-the block came (via), the neighbour (from), and the time since it was made (latency).
+		Long: `Show the logs of all peers, or of some, merged by time. PEER is a number, a name such as
+peer-2, or the word leader. The testnet may be down. Each peer logs the line "block
+accepted" for each block, with the way by which the block came (via), the neighbour (from),
+and the time since it was made (latency).
 
-The command shortens IDs, and shows numbers for peer IDs. The complete lines are JSON, in
+The command shortens IDs, and shows names for peer IDs. Except in warnings and errors, it
+omits fields that are zero, false or empty. The complete lines are JSON, in
 DIR/peer-0/peer.log and so on.`,
 		Example: `  peer testnet logs
-  peer testnet logs 2 --tail 10 --follow
+  peer testnet logs leader --tail 10 --follow
   peer testnet logs | grep 'block accepted'
   peer testnet logs 0 --app`,
 	}
@@ -44,7 +46,7 @@ DIR/peer-0/peer.log and so on.`,
 
 		cfg.Out = cmd.OutOrStdout()
 		cfg.Paint = cli.Paint(os.Stdout)
-		return logwatch.PrintLogs(cmd.Context(), n.Peers, cfg)
+		return logwatch.PrintLogs(cmd.Context(), n.dir, n.Network, cfg)
 	})
 	return cmd
 }

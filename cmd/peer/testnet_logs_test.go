@@ -24,15 +24,15 @@ func TestLogsAreShownAndFollowed(t *testing.T) {
 	clitest.Eventually(t, func() bool { return followed.String() != "" }, "no old lines")
 
 	n.submitTo(t, 1, "hello")
-	accepted := regexp.MustCompile(`peer 1 +INFO block accepted  height=1 .* from=peer-0 .* latency=\S+s `)
+	accepted := regexp.MustCompile(`peer 1 +INFO block accepted  height=1 .* from=peer-0 .* latency=\S+s\s`)
 	clitest.Eventually(t, func() bool { return accepted.MatchString(followed.String()) }, "no block in %s", followed)
 	testkit.NoError(t, follow.Process.Signal(os.Interrupt))
 	testkit.NoError(t, follow.Wait())
 
 	n.do(t, "down").Want(t, cli.ExitOK)
-	for args, want := range map[string]int{"logs --tail 0": 0, "logs --tail 2": 4, "logs 1 --tail 3": 3} {
+	for args, want := range map[string]int{"logs --tail 0": 0, "logs --tail 2": 4, "logs peer-1 --tail 3": 3} {
 		out := n.do(t, strings.Fields(args)...).Want(t, cli.ExitOK).Out
-		if strings.Count(out, "\n") != want {
+		if strings.Count(out, "\n")-strings.Count(out, ", times are UTC") != want {
 			t.Errorf("%s: want %d lines:\n%s", args, want, out)
 		}
 	}

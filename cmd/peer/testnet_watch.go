@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"os"
 
@@ -29,14 +28,14 @@ summarizes each second: the heights, and how long the blocks took to the peers.`
 		if err != nil {
 			return err
 		}
-		return w.Run(cmd.Context())
+		return w.Run(cmd.Context(), nil)
 	})
 	return cmd
 }
 
 // watcher returns a watcher of the peers' logs: see logwatch.New.
 func (n *network) watcher(cmd *cobra.Command, all, fromStart bool) (*logwatch.Watcher, error) {
-	return logwatch.New(n.Peers, logwatch.Config{Out: cmd.OutOrStdout(), Paint: cli.Paint(os.Stdout), Width: cli.Width(os.Stdout), All: all, FromStart: fromStart})
+	return logwatch.New(n.dir, n.Network, logwatch.Config{Out: cmd.OutOrStdout(), Paint: cli.Paint(os.Stdout), Width: cli.Width(os.Stdout), All: all, FromStart: fromStart})
 }
 
 // watchDuring prints the peers' logs while do runs. It returns when it has printed all lines that were written before the
@@ -47,10 +46,10 @@ func (n *network) watchDuring(cmd *cobra.Command, do func() error) error {
 		return err
 	}
 	n.showsLines = true
-	ctx, stop := context.WithCancel(cmd.Context())
+	done := make(chan struct{})
 	watchErr := make(chan error, 1)
-	go func() { watchErr <- w.Run(ctx) }()
+	go func() { watchErr <- w.Run(cmd.Context(), done) }()
 	err = do()
-	stop()
+	close(done)
 	return errors.Join(err, <-watchErr)
 }

@@ -1,19 +1,121 @@
 package logwatch
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"grapevine/block"
 	"grapevine/internal/test/testkit"
+	"grapevine/testnet/local"
 )
 
-func TestReplacedLogIsReadFromItsStart(t *testing.T) {
-	l := &logFollower{path: filepath.Join(t.TempDir(), "log")}
-	for _, line := range []string{"of the first testnet", "of the next"} {
-		testkit.NoError(t, os.WriteFile(l.path, []byte(line+"\n"), 0o600))
-		if got, err := l.read(); err != nil || len(got) != 1 || string(got[0]) != line {
-			t.Errorf("the new lines are %q, %v: want %q", got, err, line)
+func plain(_, text string) string { return text }
+
+// writeTestnet writes the files of a testnet whose peers have these logs. Its genesis depends on their number.
+func writeTestnet(t *testing.T, dir string, logs ...string) *local.Network {
+	t.Helper()
+	n := &local.Network{Version: 1, GenesisID: block.ID{byte(len(logs))}}
+	for i, text := range logs {
+		p := local.Peer{Index: i, ID: fmt.Sprint("12D3KooW", i), Home: filepath.Join(dir, fmt.Sprint("peer-", i))}
+		testkit.NoError(t, os.MkdirAll(p.Home, 0o700))
+		testkit.NoError(t, os.WriteFile(p.Log(), []byte(text), 0o600))
+		n.Peers = append(n.Peers, p)
+	}
+	testkit.NoError(t, os.WriteFile(filepath.Join(dir, "testnet.json"), testkit.Must(json.Marshal(n)), 0o600))
+	return n
+}
+
+func printed(t *testing.T, tail int, logs ...string) string {
+	t.Helper()
+	var out strings.Builder
+	dir := t.TempDir()
+	testkit.NoError(t, PrintLogs(t.Context(), dir, writeTestnet(t, dir, logs...), LogsConfig{Out: &out, Paint: plain, Tail: tail}))
+	return out.String()
+}
+
+func atHour(hour int) time.Time { return time.Date(2026, 1, 1, hour, 0, 0, 0, time.Local) }
+
+func logLine(hour int, level, rest string) string {
+	return fmt.Sprintf(`{"time":%q,"level":%q,"msg":%s}`+"\n", atHour(hour).Format(time.RFC3339), level, rest)
+}
+
+func TestLogsAreMergedAndShortened(t *testing.T) {
+	first := logLine(1, "INFO", `"a","from":"12D3KooW1","from_name":"peer-1","hop":0,"via":"push","took":7707000000`) +
+		"a stack trace\n" +
+		`{"time":"cut off` + logLine(25, "WARN", `"c","reachable":0,"err":"two words"`)
+	second := logLine(2, "INFO", `"b","peer":"12D3KooW0","peer_name":"alice","others":["12D3KooW1"]`)
+
+	want := strings.ReplaceAll(`(2026-01-01, times are ZONE)
+01:00:00.000  peer 0   INFO a  from=peer-1  via=push  took=7.71s
+peer 0   a stack trace
+02:00:00.000  peer 1   INFO b  peer=peer-0  peer_name=alice  others=[peer-1]
+(2026-01-02, times are ZONE)
+01:00:00.000  peer 0   WARN c  reachable=0  err="two words"
+`, "ZONE", atHour(0).Format("UTC-07:00"))
+	if got := printed(t, -1, first, second); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+func TestColoursAreDroppedAndTheLastWordsShown(t *testing.T) {
+	const log = "\x1b[1;32mINF\x1b[0m started\x1b\a!\r\nlast words"
+	for tail, want := range map[int]string{-1: "peer 0   INF started  !\npeer 0   last words\n", 1: "peer 0   last words\n", 0: ""} {
+		if got := printed(t, tail, log); got != want {
+			t.Errorf("the tail %d is %q, want %q", tail, got, want)
 		}
 	}
+}
+
+func TestEndlessLineIsShownInParts(t *testing.T) {
+	got := printed(t, -1, strings.Repeat("x", maxLine+1))
+	if lines, letters := strings.Count(got, "\n"), strings.Count(got, "x"); lines != 2 || letters != maxLine+1 {
+		t.Errorf("%d lines with %d letters", lines, letters)
+	}
+}
+
+func TestFirstLineIsShownBeforeTheRestIsRead(t *testing.T) {
+	line := logLine(1, "INFO", `"a"`)
+	var m merger
+	m.use(writeTestnet(t, t.TempDir(), strings.Repeat(line, 100), strings.Repeat(line, 100)))
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	err := m.read(ctx, true, func(*entry) error {
+		if read := int(m.logs[0].offset + m.logs[1].offset); read != 2*len(line) {
+			t.Errorf("%d lines were read, want one of each log", read/len(line))
+		}
+		interrupt()
+		return nil
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("after an interrupt: %v", err)
+	}
+}
+
+func TestFollowingSurvivesChangesOfTheLogs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, out := t.TempDir(), &testkit.Buffer{}
+		n := writeTestnet(t, dir, "half")
+		go PrintLogs(t.Context(), dir, n, LogsConfig{Out: out, Paint: plain, Tail: -1, Follow: true})
+		synctest.Wait()
+
+		for _, logs := range [][]string{{"half a line\n"}, {"truncated\n"}, {"of a fresh testnet\n", "of its added peer\n"}} {
+			writeTestnet(t, dir, logs...)
+			time.Sleep(watchInterval)
+			synctest.Wait()
+			for peer, line := range logs {
+				if want := fmt.Sprintf("peer %d   %s", peer, line); strings.Count(out.String(), want) != 1 {
+					t.Errorf("want %q once in\n%s", want, out)
+				}
+			}
+		}
+	})
 }

@@ -1,10 +1,7 @@
 package logwatch
 
 import (
-	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,10 +15,9 @@ import (
 // The line about a block that a peer accepts fits into a terminal of 80 characters, and a complete line into its
 // width.
 func TestWatchedLinesFit(t *testing.T) {
-	plain := func(_, text string) string { return text }
 	const id = "12D3KooWQu2BKLSYmeTaZn7LCLzxDNvpRypyhyKNgUi12AKF7ocK"
 	for _, width := range []int{80, fullWidth, fullWidthWithShards} {
-		w := Watcher{cfg: Config{Paint: plain, Width: width}, names: map[string]string{id: "peer 99"}}
+		w := Watcher{cfg: Config{Paint: plain, Width: width}, logs: merger{numbers: map[string]int{id: 99}}}
 		for _, via := range []arrival.Via{arrival.Own, arrival.Push, arrival.Shards, arrival.Pull, arrival.CatchUp} {
 			line := fmt.Sprintf("15:04:05.000  peer %-2d  ", 99) + w.fact(&report.Fact{
 				Height: 99999, Txs: 10000, Bytes: 1023 << 10, Via: via, From: id, Hop: 10, Latency: 99999 * time.Millisecond, Missing: 10000, Duplicates: 99.99,
@@ -40,25 +36,22 @@ func TestWatchedLinesFit(t *testing.T) {
 // Fifty blocks a second at two peers take a line a second, unless every line is wanted. No block is left out.
 func TestFrequentBlocksAreSummarized(t *testing.T) {
 	begun := time.Date(2026, 1, 1, 0, 0, 0, 0, time.Local)
-	var logs []*logFollower
+	var logs []string
 	for peer, via := range []string{"own", "push"} {
 		var text strings.Builder
 		for height := 1; height <= 100; height++ {
 			at := begun.Add(time.Duration(20*(height-1)+peer) * time.Millisecond).Format(time.RFC3339Nano)
 			fmt.Fprintf(&text, `{"time":%q,"level":"INFO","msg":"block accepted","height":%d,"id":"%064d","txs":3,"via":%q,"latency":%d}`+"\n", at, height, height, via, peer*height*1e6)
 		}
-		logs = append(logs, &logFollower{peer: peer, path: filepath.Join(t.TempDir(), "log")})
-		if err := os.WriteFile(logs[peer].path, []byte(text.String()), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		logs = append(logs, text.String())
 	}
 	watch := func(all bool) []string {
 		var out strings.Builder
-		logs[0].offset, logs[1].offset = 0, 0
-		ended, cancel := context.WithCancel(t.Context())
-		cancel()
-		w := Watcher{cfg: Config{Out: &out, Paint: func(_, text string) string { return text }, All: all}, logs: logs}
-		if err := w.Run(ended); err != nil {
+		done := make(chan struct{})
+		close(done)
+		w := Watcher{cfg: Config{Out: &out, Paint: plain, All: all}, logs: merger{dir: t.TempDir()}}
+		w.logs.use(writeTestnet(t, w.logs.dir, logs...))
+		if err := w.Run(t.Context(), done); err != nil {
 			t.Fatal(err)
 		}
 		return strings.Split(strings.TrimSpace(out.String()), "\n")

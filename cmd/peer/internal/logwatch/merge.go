@@ -1,0 +1,147 @@
+package logwatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/testnet/local"
+	"grapevine/testnet/report"
+)
+
+// watchInterval is the interval between reads of the logs. It is too short for users to notice a delay.
+const watchInterval = 50 * time.Millisecond
+
+// entry is a line of a peer's log.
+type entry struct {
+	report.Line // of a plain line only the time is set, to that of the line before it
+	peer        int
+	raw         []byte // the text of a plain line
+	isPlain     bool   // the line has no known format, as in a stack trace
+}
+
+// merger reads the logs of a testnet in the order of their times. It holds one line of each log.
+type merger struct {
+	dir  string
+	only []int // the peers whose logs are read; none: all
+	app  bool  // read the applications' output instead
+
+	genesis block.ID
+	numbers map[string]int // by peer ID
+	logs    []*logFollower
+}
+
+// use begins at the start of a testnet's logs.
+func (m *merger) use(n *local.Network) {
+	m.genesis = n.GenesisID
+	m.numbers = map[string]int{}
+	m.logs = nil
+	for _, p := range n.Peers {
+		m.numbers[p.ID] = p.Index
+		if len(m.only) > 0 && !slices.Contains(m.only, p.Index) {
+			continue
+		}
+
+		l := &logFollower{peer: p.Index, path: p.Log()}
+		if m.app {
+			l.path = p.App.Log()
+		}
+		m.logs = append(m.logs, l)
+	}
+}
+
+// seekTail is logFollower.seekTail for all logs.
+func (m *merger) seekTail(lines int, isLastRead bool) error {
+	for _, l := range m.logs {
+		if err := l.seekTail(lines, isLastRead); err != nil {
+			return fmt.Errorf("reading logs: %w", err)
+		}
+	}
+	return nil
+}
+
+// follow calls poll at intervals, until ctx ends, or once more after done is closed. If another testnet has taken the directory, it says so, and
+// turns to that one.
+func (m *merger) follow(ctx context.Context, done <-chan struct{}, out io.Writer, poll func() error) error {
+	for isLast := false; ; {
+		if n, err := local.Open(m.dir); err == nil && n.GenesisID != m.genesis { // between two testnets there is none
+			fmt.Fprintf(out, "(a new testnet: %s with %s)\n", n.ChainID, report.Count(len(n.Peers), "peer"))
+			m.use(n)
+		}
+		err := poll()
+		if ctx.Err() != nil {
+			return nil // an interrupt is the usual end
+		}
+		if err != nil || isLast {
+			return err
+		}
+
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-done:
+			isLast = true
+		case <-time.After(watchInterval):
+		}
+	}
+}
+
+// read calls show with each line that was added since the last call. The lines of one log keep their order.
+func (m *merger) read(ctx context.Context, isLastRead bool, show func(*entry) error) (err error) {
+	heads := make([]*entry, len(m.logs)) // the next line of each log; nil: it has no more
+	for i, l := range m.logs {
+		defer l.close()
+		if err := l.open(); err != nil {
+			return fmt.Errorf("reading logs: %w", err)
+		}
+		if heads[i], err = m.next(l, isLastRead); err != nil {
+			return err
+		}
+	}
+
+	for i := earliest(heads); i >= 0; i = earliest(heads) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err := show(heads[i]); err != nil {
+			return err
+		}
+		if heads[i], err = m.next(m.logs[i], isLastRead); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// next returns the next line of a log, or nil at its end.
+func (m *merger) next(l *logFollower, isLastRead bool) (*entry, error) {
+	raw, err := l.next(isLastRead)
+	if errors.Is(err, io.EOF) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading logs: %w", err)
+	}
+
+	line, err := report.ParseLine(l.peer, raw)
+	if err != nil || m.app {
+		return &entry{Line: report.Line{Time: l.last}, peer: l.peer, raw: raw, isPlain: true}, nil
+	}
+	l.last = line.Time
+	return &entry{Line: line, peer: l.peer}, nil
+}
+
+// earliest returns the index of the first entry with the lowest time, or -1 if all are nil.
+func earliest(entries []*entry) int {
+	first := -1
+	for i, e := range entries {
+		if e != nil && (first < 0 || e.Time.Before(entries[first].Time)) {
+			first = i
+		}
+	}
+	return first
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,7 @@ type catchupWatch struct {
 	*view
 	driver  *dissemination.Driver
 	trusted uint64 // the height of Config.Trust
+	isOff   bool   // the setting catchup is false
 	// whyStranded says why the ledger does not skip blocks that no peer has. It is nil without an application.
 	whyStranded func() error
 
@@ -175,6 +177,9 @@ const skipRemedy = "connect a peer that keeps older blocks (bootstrap), or give 
 
 // stuck returns why this node cannot catch up, according to most members or to a bootstrap peer, or nil.
 func (w *catchupWatch) stuck() error {
+	if err := w.leftBehind(); err != nil {
+		return err
+	}
 	p := w.driver.Progress()
 	if w.trusted > w.ledger.Tip().Height && (p.NextBlockLost || w.driver.CatchupError() != nil) {
 		return fmt.Errorf("%w; if all peers have pruned the trusted block at height %d, name a recent one in --trust", cmp.Or(w.driver.CatchupError(), errors.New("nobody sends the next block")), w.trusted)
@@ -186,6 +191,32 @@ func (w *catchupWatch) stuck() error {
 		}
 	}
 	return cmp.Or(w.awaitsSnapshot(), w.driver.CatchupError())
+}
+
+// leftBehind returns an error if this node would begin to catch up, but may not.
+func (w *catchupWatch) leftBehind() error {
+	if !w.isOff {
+		return nil
+	}
+	tip := w.ledger.Tip().Height
+	target, _ := w.chainHeight(time.Now(), tip)
+	if target <= tip+dissemination.CatchupGap {
+		return nil
+	}
+	return fmt.Errorf("this node is at height %d of %d, and fetches no old blocks, since the setting catchup is false: set it to true, and restart the node", tip, target)
+}
+
+// warnWhileLeftBehind logs one line each time that this node falls behind without catch-up.
+func (w *catchupWatch) warnWhileLeftBehind(ctx context.Context) {
+	ticks := time.Tick(progressInterval)
+	wasBehind := false
+	for await(ctx, ticks) {
+		err := w.leftBehind()
+		if err != nil && !wasBehind {
+			w.log.Warn("this node is behind, and catch-up is off", "err", err)
+		}
+		wasBehind = err != nil
+	}
 }
 
 // awaitsSnapshot returns an error if no peer has the next block, and the ledger may not skip it for want of a snapshot of the state.
@@ -221,6 +252,12 @@ func (w *catchupWatch) isUndisputed(height uint64) bool {
 
 // run logs how far the node is until it has caught up, and then calls onCaughtUp.
 func (w *catchupWatch) run(ctx context.Context, onCaughtUp func()) error {
+	var warner sync.WaitGroup
+	defer warner.Wait()
+	if w.isOff {
+		warner.Go(func() { w.warnWhileLeftBehind(ctx) })
+	}
+
 	ticks := time.Tick(progressInterval)
 	wasBehind, wasJoining := false, true
 	for count := 1; await(ctx, ticks); count++ {
@@ -241,7 +278,7 @@ func (w *catchupWatch) run(ctx context.Context, onCaughtUp func()) error {
 			<-ctx.Done()
 			return nil
 		}
-		if _, known := w.chainHeight(now, tip); known && (!wasBehind || count%progressLogEvery == 0) {
+		if _, known := w.chainHeight(now, tip); known && !w.isOff && (!wasBehind || count%progressLogEvery == 0) {
 			wasBehind = true
 			w.log.Info("catching up", "height", tip, "progress", reason)
 		}

@@ -151,6 +151,7 @@ type Status struct {
 	Name       string // as in Member
 	Software   string
 	Mode       string
+	Fanout     int      // 0: computed from the network's size
 	Addrs      []string // multiaddrs on which the node listens, with its peer ID
 	Neighbours int
 	Started    time.Time

@@ -286,6 +286,7 @@ func (n *node) status() *apipb.GetStatusResponse {
 		PoolTxs:    uint32(count),
 		PoolBytes:  uint64(size),
 		Mode:       own.Mode,
+		Fanout:     uint32(own.Fanout),
 		Addrs:      own.Addrs,
 		Started:    timeView(own.Started),
 		Ready:      true,

@@ -91,6 +91,7 @@ func (n *Node) status() api.Status {
 		Name:       n.nameOf(n.ID()),
 		Software:   n.cfg.Software,
 		Mode:       n.cfg.Protocol.Fresh.Mode.String(),
+		Fanout:     n.cfg.Protocol.Fresh.Fanout,
 		Addrs:      n.Addrs(),
 		Neighbours: len(n.Neighbours()),
 		Started:    n.started,

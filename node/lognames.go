@@ -69,10 +69,10 @@ func (n *Node) nameOf(p wire.PeerID) string {
 	return ""
 }
 
-// label returns a member's short peer ID for messages, with the member's name if it has one.
+// label returns a member's short peer ID for messages, after the member's name if it has one.
 func label(p wire.PeerID, name string) string {
 	if name == "" {
 		return p.Short()
 	}
-	return p.Short() + " (" + name + ")"
+	return name + " (" + p.Short() + ")"
 }

@@ -3922,6 +3922,7 @@ type GetStatusResponse struct {
 	Bottleneck       string                 `protobuf:"bytes,32,opt,name=bottleneck,proto3" json:"bottleneck,omitempty"`                                      // what limits the throughput now, as this node sees it: docs/reference.md lists the values
 	BlockLimitBytes  uint64                 `protobuf:"varint,33,opt,name=block_limit_bytes,json=blockLimitBytes,proto3" json:"block_limit_bytes,omitempty"`  // the largest body that the next block may have; 0 unless this node makes the blocks
 	Ordering         string                 `protobuf:"bytes,34,opt,name=ordering,proto3" json:"ordering,omitempty"`                                          // the protocol of the orderers: solo, bft or raft; empty in releases up to 0.6.0
+	Fanout           uint32                 `protobuf:"varint,35,opt,name=fanout,proto3" json:"fanout,omitempty"`                                             // the setting fanout: to how many neighbours a block is pushed; 0: computed from the network's size
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4192,6 +4193,13 @@ func (x *GetStatusResponse) GetOrdering() string {
 		return x.Ordering
 	}
 	return ""
+}
+
+func (x *GetStatusResponse) GetFanout() uint32 {
+	if x != nil {
+		return x.Fanout
+	}
+	return 0
 }
 
 // BFTStatus is what an orderer of BFT has seen since its start.
@@ -6079,7 +6087,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x10\n" +
 	"\x03txs\x18\x02 \x01(\rR\x03txs\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\rR\x05bytes\"\x12\n" +
-	"\x10GetStatusRequest\"\xe7\a\n" +
+	"\x10GetStatusRequest\"\xff\a\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1a\n" +
 	"\bsoftware\x18\x02 \x01(\tR\bsoftware\x12\x19\n" +
@@ -6122,7 +6130,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"bottleneck\x18  \x01(\tR\n" +
 	"bottleneck\x12*\n" +
 	"\x11block_limit_bytes\x18! \x01(\x04R\x0fblockLimitBytes\x12\x1a\n" +
-	"\bordering\x18\" \x01(\tR\bordering\"\xc4\x01\n" +
+	"\bordering\x18\" \x01(\tR\bordering\x12\x16\n" +
+	"\x06fanout\x18# \x01(\rR\x06fanout\"\xc4\x01\n" +
 	"\tBFTStatus\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\rR\x05round\x12:\n" +
 	"\vlast_change\x18\x02 \x01(\v2\x19.grapevine.v1.RoundChangeR\n" +

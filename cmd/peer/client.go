@@ -134,6 +134,7 @@ identifies a member.`,
 		if err != nil {
 			return err
 		}
+		slices.SortStableFunc(got.Members, func(a, b *apipb.Member) int { return strings.Compare(a.Name, b.Name) })
 		if err := report.WriteAligned(cmd.OutOrStdout(), cli.Width(os.Stdout), columnsOf(got.Members, status), got.Members); err != nil {
 			return err
 		}
@@ -220,8 +221,8 @@ func neighbourText(m *apipb.Member) string {
 
 // memberColumns are the columns of peer members.
 var memberColumns = []report.Column[*apipb.Member]{
-	{Head: "PEER ID", Left: true, Cell: func(m *apipb.Member) string { return m.PeerId }},
 	{Head: "NAME", Left: true, Cell: func(m *apipb.Member) string { return m.Name }},
+	{Head: "PEER ID", Left: true, Cell: func(m *apipb.Member) string { return m.PeerId }},
 	{Head: "STATE", Left: true, Cell: func(m *apipb.Member) string { return stateOf(m) }},
 	{Head: "NEIGHBOUR", Left: true, Spare: 2, Cell: neighbourText},
 	{Head: "CLOCK", Left: true, Cell: func(m *apipb.Member) string { return clockOffset(m.ClockAhead) }},
@@ -247,7 +248,7 @@ func columnsOf(members []*apipb.Member, status *apipb.GetStatusResponse) []repor
 		isOptional := c.Head == "NAME" || c.Head == "CLOCK" || c.Head == "TAGS"
 		return isOptional && !slices.ContainsFunc(members, func(m *apipb.Member) bool { return c.Cell(m) != "" })
 	})
-	if columns[1].Head == "NAME" { // 80 characters have no room for both
+	if columns[0].Head == "NAME" { // 80 characters have no room for both
 		columns[slices.IndexFunc(columns, func(c report.Column[*apipb.Member]) bool { return c.Head == "HEIGHT" })].Spare = 1
 	}
 	return columns

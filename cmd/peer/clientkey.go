@@ -12,6 +12,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
+	"grapevine/genesis"
 	"grapevine/internal/client/apicall"
 	"grapevine/internal/text/errkind"
 )
@@ -36,7 +37,7 @@ func loadClientKey(cmd *cobra.Command, path string, hasWriters func() bool) (sig
 
 	key, err := sig.LoadOrCreateKey(path)
 	if err == nil && isMissing {
-		fmt.Fprintf(cmd.ErrOrStderr(), "created a new key in %s: the sender is %s\n", path, key.Public())
+		fmt.Fprintf(cmd.ErrOrStderr(), "created a new key in %s: the sender is %s\n", path, genesis.PeerID(key.Public()))
 	}
 	return key, err
 }

@@ -182,10 +182,10 @@ func withTags(members []*apipb.Member, filters []string) []*apipb.Member {
 	})
 }
 
-// named returns a peer ID, followed by the member's name if it has one.
+// named returns a peer ID, after the member's name if it has one.
 func named(id, name string) string {
 	if name == "" {
 		return id
 	}
-	return id + " (" + name + ")"
+	return name + " (" + id + ")"
 }

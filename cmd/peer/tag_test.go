@@ -21,9 +21,9 @@ func checkTagCommands(t *testing.T, api func(...string) []string) {
 	printed(t, peer(t, api("tag", "unset", "zone")...), "name=alice\nnote=\"a zone=b\"\nrole=gateway\n")
 	peer(t, api("tag", "set", "grapevine.app=1")...).Want(t, cli.ExitUsage, "reserved")
 	peer(t, api("tag", "unset", "grapevine.app")...).Want(t, cli.ExitUsage, "reserved")
-	printed(t, peer(t, api("members", "--tag", "role=gateway", "--tag", "name")...), "NAME", "  alice  ", `note="a zone=b" role=gateway`)
-	printed(t, peer(t, api("members", "12D3")...), " (alice)\n", "role=gateway")
-	printed(t, peer(t, api("status")...), " (alice)\n")
+	printed(t, peer(t, api("members", "--tag", "role=gateway", "--tag", "name")...), "NAME", "\nalice  12D3", `note="a zone=b" role=gateway`)
+	printed(t, peer(t, api("members", "12D3")...), " alice (12D3", "role=gateway")
+	printed(t, peer(t, api("status")...), " alice (12D3")
 	for _, filter := range []string{"role=archive", "zone", "role="} {
 		printed(t, peer(t, api("members", "--tag", "name", "--tag", filter, "-o", "json")...), `"members":[]`)
 	}

@@ -79,7 +79,7 @@ func TestLargeTestnetLosesItsLeader(t *testing.T) {
 	}
 	clitest.Eventually(t, func() bool {
 		r := peer(t, "status", "--dir", n.dir, "--peer", "4").Want(t, cli.ExitOK)
-		return strings.Contains(r.Out, all.Peers[second].PeerID+" (peer-"+strconv.Itoa(second)+")  leader  at 127.0.0.1:")
+		return strings.Contains(r.Out, "peer-"+strconv.Itoa(second)+" ("+all.Peers[second].PeerID+")  leader  at 127.0.0.1:")
 	}, "a peer that is no orderer does not name the leader")
 	n.do(t, "kill", strconv.Itoa(second)).Want(t, cli.ExitOK)
 	missing := "2 of 4 orderers are reachable, and the quorum is 3: "

@@ -51,7 +51,7 @@ func startTestnet(t *testing.T, cfg local.Config) testnet {
 
 func newTestnet(t *testing.T) testnet {
 	t.Helper()
-	n := startTestnet(t, local.Config{})
+	n := startTestnet(t, local.Config{Settings: map[string]string{"fanout": "6"}})
 	load := exec.Command(n.binary, "testnet", "load", "--dir", n.dir, "--rate", "20", "--duration", "1h")
 	if err := load.Start(); err != nil {
 		t.Fatal(err)
@@ -110,6 +110,8 @@ func follows(t *testing.T, p *page) {
 	p.await(t, top+` >= top0 + 3 && [...document.querySelectorAll("#blocks-rows tr")].some(row => row.innerText.includes("7 of 7"))`)
 	p.await(t, `document.querySelectorAll("#block-line .name:not(.soft)").length === 7 && document.querySelector("#block-line .link.push, #block-line .link.shards, #block-line .link.pull")`)
 	p.await(t, `document.querySelectorAll("#peers-rows tr").length === 7 && document.querySelector("#state .fine")`)
+	p.await(t, `[...document.querySelectorAll("#peers-rows a")].every((a, i) => a.textContent.startsWith("peer-" + i + " ("))`)
+	p.await(t, `document.getElementById("gossip").textContent.includes("mode push-pull, fan-out 6")`)
 }
 
 // markup submits a payload with HTML and a script, which have to stand on the page as text.

@@ -1,7 +1,7 @@
 // The peer's application: its state, and queries.
 
 import { byId, keep, make, write } from "./dom.js";
-import { count, short, things } from "./format.js";
+import { count, things } from "./format.js";
 import { askJSON } from "./live.js";
 import { base64, fromBase64, readable } from "./tx.js";
 
@@ -63,7 +63,7 @@ export class Application {
 		if (!app) return;
 		const hash = app.hash ? `, with the hash ${app.hash.slice(0, 16)}` : "";
 		const agreeing = app.compared_at ? ` ${things(app.agreeing, "other peer has", "other peers have")} the same state.` : "";
-		const differing = app.differing.length ? ` Another state is reported by ${app.differing.map(id => short(id)).join(", ")}.` : "";
+		const differing = app.differing.length ? ` Another state is reported by ${app.differing.map(this.#model.label).join(", ")}.` : "";
 		write(byId("application-note"), `At height ${count(app.height)}${hash}.${agreeing}${differing}`);
 	}
 }

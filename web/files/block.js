@@ -1,6 +1,6 @@
 // One block: how it came to every peer.
 
-import { attribute, byId, keep, make, write } from "./dom.js";
+import { attribute, byId, keep, make, write, writeWords } from "./dom.js";
 import { NONE, bytes, count, duration, share, things } from "./format.js";
 import { sample, timeLine } from "./line.js";
 import { WAYS } from "./model.js";
@@ -113,7 +113,7 @@ export class OneBlock {
 		keep(byId("block-arrivals-rows"), this.#arrivals.of(rows), a => a.peer, buildArrival, (row, a) => {
 			const { label } = this.#model;
 			const texts = [label(a.peer), duration(a.ms), a.via, a.from ? label(a.from) : NONE, a.hop < 0 ? NONE : count(a.hop), a.reporter === "" ? "this peer" : a.reporter === a.peer ? "itself" : label(a.reporter)];
-			texts.forEach((text, i) => write(i ? row.cells[i] : row.querySelector("a"), text));
+			texts.forEach((text, i) => writeWords(i ? row.cells[i] : row.querySelector("a"), text));
 		});
 	}
 
@@ -153,7 +153,7 @@ export class OneBlock {
 		for (const a of block?.arrivals?.values() ?? []) ways.set(a.via, (ways.get(a.via) ?? 0) + 1);
 		const caption = byId("block-caption");
 		caption.replaceChildren(...WAYS.filter(w => ways.has(w)).map(w => make("span", { class: "legend" }, sample(w), `${w} ${count(ways.get(w))}`)));
-		if (this.#line && !this.#line.even) caption.append("Time runs ten times as fast from mark to mark. ");
+		if (this.#line && !this.#line.even) caption.append("The time axis is logarithmic. ");
 		if (this.#silent) caption.append(`${things(this.#silent, "other peer has", "other peers have")} it too, but did not report since when.`);
 	}
 }

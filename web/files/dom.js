@@ -66,3 +66,9 @@ export function throttled(draw, pause = 200) {
 		}), Math.max(0, last + pause - performance.now()));
 	};
 }
+
+/** Like write, but a line breaks between words before it breaks at a hyphen, as in the name peer-6. */
+export function writeWords(element, text) {
+	if (element.textContent === text) return;
+	element.replaceChildren(...text.split(/( )/).map(part => part.includes("-") ? make("span", { class: "word" }, part) : part));
+}

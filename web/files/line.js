@@ -48,7 +48,7 @@ const wrapped = (text, most) => text.match(new RegExp(`\\S.{0,${Math.max(most, 8
 
 /**
  * Draws a block into a picture so many pixels wide, with room for so many peers at least: those that will tell soon.
- * Returns it, and what finds the row at a point. Label returns the text for a peer ID, which begins with the short ID.
+ * Returns it, and what finds the row at a point. Label returns the text for a peer ID.
  */
 export function timeLine(block, width, room, label) {
 	const rows = tree(block.arrivals.values()), named = rows.length <= NAMES;

@@ -153,10 +153,10 @@ export class Model {
 	nameOf = id => this.#names.get(id) ?? "";
 
 	/**
-	 * A peer's short ID, followed by its name if it has one. A name is a claim, and never replaces the ID.
+	 * A peer's name if it has one, and its short ID. A name is a claim, and never replaces the ID.
 	 * @type {(id: string) => string}
 	 */
-	label = id => short(id) + (this.nameOf(id) && ` (${this.nameOf(id)})`);
+	label = id => this.nameOf(id) ? `${this.nameOf(id)} (${short(id)})` : short(id);
 
 	setNetwork(network) {
 		this.network = network;

@@ -29,11 +29,12 @@ export class Network {
 		if (!status || loading) return;
 		keep(byId("figures"), this.#figures(now), f => f.name, buildFigure, updateFigure);
 		if (recorded) return;
+		write(byId("gossip"), gossipText(status));
 		byId("round").hidden = !status.bft;
 		if (status.bft) write(byId("round"), roundText(status.bft, this.#model.label));
 		write(byId("chain"), status.chain_id);
 		document.title = `${messages[0]?.grave ? "⚠ " : ""}${status.chain_id} – Grapevine`;
-		write(byId("self"), `Seen by peer ${status.peer_id}${status.name ? ` (${status.name})` : ""}, ${status.software}, up since ${clock(Date.parse(status.started))}. Times are of your time zone.`);
+		write(byId("self"), `Seen by ${status.name ? `${status.name} (${status.peer_id})` : `peer ${status.peer_id}`}, ${status.software}, up since ${clock(Date.parse(status.started))}. Times are of your time zone.`);
 	}
 
 	/** Tells those who do not see the page when there is something else to say, and not each second for how long. */
@@ -70,11 +71,17 @@ export class Network {
 /** The orderer; of several the leader, and how many are away. */
 function ordererFigure({ status, members, nameOf }) {
 	const orderers = orderersOf(status), away = orderers.filter(o => !o.reachable).length;
-	const claimed = id => nameOf(id) && `(${nameOf(id)})`;
+	const named = id => nameOf(id) ? [nameOf(id), `(${short(id)})`] : [short(id) || NONE, ""];
 	const isAre = away === 1 ? "is" : "are";
-	if (orderers.length > 1) return figure("Leader", status.leader ? short(status.leader) : NONE, claimed(status.leader), away ? `${away} of ${orderers.length} ${isAre} down` : `of ${orderers.length} orderers`);
+	if (orderers.length > 1) return figure("Leader", ...named(status.leader ?? ""), away ? `${away} of ${orderers.length} ${isAre} down` : `of ${orderers.length} orderers`);
 	const isSilent = members.some(m => m.peer_id === status.orderer && isAway(m));
-	return figure("Orderer", short(status.orderer), claimed(status.orderer), status.orderer === status.peer_id ? "this peer" : isSilent ? "is down" : "makes the blocks");
+	return figure("Orderer", ...named(status.orderer), status.orderer === status.peer_id ? "this peer" : isSilent ? "is down" : "makes the blocks");
+}
+
+/** How this peer spreads blocks. */
+function gossipText({ mode, fanout }) {
+	if (mode === "pull") return "Gossip at this peer: mode pull, which has no fan-out.";
+	return `Gossip at this peer: mode ${mode}, fan-out ${fanout || "automatic"}.`;
 }
 
 /** The round of BFT, and why it last changed. */
@@ -91,7 +98,7 @@ function textOf({ text, away, idle, equivocation: e }, label) {
 }
 
 function absent(away, label) {
-	const names = away.slice(0, 5).map(m => label(m.peer_id) + (m.silent ? ` (silent for ${seconds(m.silent / 1e6)})` : ""));
+	const names = away.slice(0, 5).map(m => label(m.peer_id) + (m.silent ? ` for ${seconds(m.silent / 1e6)}` : ""));
 	const more = away.length > names.length ? `, and ${count(away.length - names.length)} more` : "";
 	return `${things(away.length, "peer is", "peers are")} unreachable: ${names.join(", ")}${more}.`;
 }

@@ -1,7 +1,7 @@
 // The members of the network, those first of whom nothing is heard, and why one is judged as it is.
 
-import { attribute, byId, keep, make, write } from "./dom.js";
-import { NONE, clock, count, duration, moment, seconds, short, things } from "./format.js";
+import { attribute, byId, keep, make, write, writeWords } from "./dom.js";
+import { NONE, clock, count, duration, moment, seconds, things } from "./format.js";
 import { roleOf } from "./model.js";
 import { Pages } from "./pages.js";
 
@@ -89,13 +89,13 @@ export class Peers {
 		const model = this.#model, { value } = this.#column;
 		const order = (a, b) => a < b ? -1 : a > b ? 1 : 0;
 		const rows = model.members.map(m => ({ m, key: value(m, model, now) }))
-			.sort((a, b) => order(a.key, b.key) || byName.compare(short(a.m.peer_id), short(b.m.peer_id))).map(r => r.m);
+			.sort((a, b) => order(a.key, b.key) || byName.compare(model.label(a.m.peer_id), model.label(b.m.peer_id))).map(r => r.m);
 		[...byId("peers-head").rows[0].cells].forEach((th, i) => attribute(th, "aria-sort", this.#columns[i] === this.#column ? "ascending" : undefined));
 		keep(byId("peers-rows"), this.#pages.of(rows), m => m.peer_id, m => build(m, this.#columns), (row, m) => {
 			attribute(row, "aria-current", m.peer_id === this.#chosen ? "true" : undefined);
 			attribute(row, "class", m.state === "alive" || m.state === "left" ? "" : "absent");
 			const roles = [m.self && "this peer", roleOf(model.status, m.peer_id)].filter(Boolean).join(", ");
-			write(row.querySelector("a"), model.label(m.peer_id)); // apart from the roles, which a name must not imitate
+			writeWords(row.querySelector("a"), model.label(m.peer_id)); // apart from the roles, which a name must not imitate
 			write(row.querySelector("small"), roles);
 			this.#columns.forEach((c, i) => i && write(row.cells[i], c.cell(m, model, now)));
 		});

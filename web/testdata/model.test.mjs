@@ -167,7 +167,7 @@ test("figures as people read them", () => {
 test("a name stands beside the ID, and never replaces it", () => {
 	const model = new Model(), id = "12D3KooWAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAArysbZpP2";
 	model.setMembers([{ peer_id: id, state: "alive", name: "alice" }]);
-	assert.equal(model.label(id), "rysbZpP2 (alice)");
+	assert.equal(model.label(id), "alice (rysbZpP2)");
 	model.setMembers([{ peer_id: id, state: "alive" }]);
 	assert.equal(model.label(id), "rysbZpP2");
 });

@@ -13,14 +13,14 @@ import (
 
 var transports = []string{address.QUIC, address.TCP}
 
-// label names a peer by the end of its ID, as the status does.
+// label names a peer by its name and the end of its ID, as the status does.
 func (t *target) label() string {
 	id := genesis.PeerID(t.key)
 	short := id[len(id)-8:]
 	if t.name == "" {
 		return short
 	}
-	return fmt.Sprintf("%s (%s)", short, t.name)
+	return fmt.Sprintf("%s (%s)", t.name, short)
 }
 
 func (s *survey) topicOf(t *target) string {

@@ -49,6 +49,9 @@ A scenario with a tx_rate has users' transactions, and a table of their figures 
   reordered      transactions that a later one of the same sender overtook
   new leaders    how often the producer of the blocks changed
 
+If a peer returns from a crash or a cut, or joins, while that load goes on, a line says how
+long it needed to stay within 2 s of the first ledger, or how far behind it remained.
+
 If there are blocks of different sizes, pools with different shares of a block's
 transactions, or classes of peers, additional rows have the figures of each kind of
 blocks at each class of peers. If there are several loads, each has a row too.
@@ -93,6 +96,7 @@ func runCommand(worlds []world, p *processRunner) *cobra.Command {
 		Long:  runHelp,
 		Example: `  lab run
   lab run large --peers 500 --blocks 1
+  lab run small --protocol grapevine,fabric --mode push --fanout 2
   lab run --world packets --protocol grapevine,gossipsub --plot compared.png
   lab run mine.toml --loss 0.2 --dead 0.3 --seed 7 -o json | jq '.[].p99_ms'
   lab run crash --world processes --peers 10
@@ -183,7 +187,11 @@ func (s *simulation) compare(cmd *cobra.Command, out *cli.Output, picture string
 }
 
 func (s *simulation) writeTable(w io.Writer, rows []outcome.Row) error {
-	if _, err := fmt.Fprintf(w, "%s, seed %d\n", s.plan.Name, s.plan.Seed); err != nil {
+	heading := fmt.Sprintf("%s, seed %d", s.plan.Name, s.plan.Seed)
+	if s.plan.Orderers > 1 {
+		heading += fmt.Sprintf(", %d orderers, ordering %s", s.plan.Orderers, s.plan.OrderingProtocol())
+	}
+	if _, err := fmt.Fprintln(w, heading); err != nil {
 		return err
 	}
 	return outcome.WriteTable(w, cli.Width(os.Stdout), rows)

@@ -339,3 +339,31 @@ func TestReplay(t *testing.T) {
 		t.Errorf("the first run said\n%s%s\nand the one that it named\n%s%s", first.Out, first.Err, second.Out, second.Err)
 	}
 }
+
+func TestRunNamesTheOrderingProtocol(t *testing.T) {
+	args := []string{"run", "small", "--world", "events", "--protocol", "grapevine", "-n", "4", "--orderers", "4", "--blocks", "1"}
+	for format, want := range map[string]string{"table": "4 orderers, ordering raft", "json": `"raft"`} {
+		r := simulate(t.Context(), worlds(&processRunner{}), append(args, "-o", format)...).Want(t, cli.ExitOK)
+		if !strings.Contains(r.Out, want) {
+			t.Errorf("the output lacks %q:\n%s", want, r.Out)
+		}
+	}
+}
+
+func TestModeAndFanoutApplyToGrapevineAndFabric(t *testing.T) {
+	for flags, want := range map[string][2]outcome.Figure{ // the range of the share that is pushed
+		"--mode pull":             {0, 0},
+		"--fanout 1":              {0.05, 0.8},
+		"--mode push --fanout 19": {1, 1},
+	} {
+		args := strings.Fields("run small --world events --protocol grapevine,fabric -n 20 --blocks 4 -o json " + flags)
+		r := simulate(t.Context(), worlds(&processRunner{}), args...).Want(t, cli.ExitOK)
+		var rows []outcome.Row
+		testkit.NoError(t, json.Unmarshal([]byte(r.Out), &rows))
+		for _, row := range rows {
+			if row.Coverage < want[0] || row.Coverage > want[1] {
+				t.Errorf("%s: %s pushes %v of the blocks, want a share in %v", flags, row.Protocol, row.Coverage, want)
+			}
+		}
+	}
+}

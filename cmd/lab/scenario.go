@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/dissemination/fresh"
 	"grapevine/internal/text/amount"
 	"grapevine/testnet/events"
 	"grapevine/testnet/outcome"
@@ -51,7 +52,8 @@ type flags struct {
 	world             string
 	protocols         []string
 	peers, blocks     int
-	orderers          int
+	orderers, fanout  int
+	mode              string
 	blockSize, txSize scenario.Bytes
 	warm, loss, dead  float64
 	up, down          scenario.Rate
@@ -110,6 +112,10 @@ func (f *flags) table(worlds []string) []override {
 					s.Faults = append(slices.Clip(s.Faults), crashBefore(s.Load.First, f.dead))
 				}
 			}},
+		{"mode", cli.Text(&f.mode, fresh.Modes()...), "how the protocols grapevine and fabric spread new blocks: push-pull, push or pull",
+			func(s *scenario.Scenario) { s.Settings.Mode, s.Fabric.Mode = f.mode, f.mode }},
+		{"fanout", cli.Count(&f.fanout, 0, fresh.MaxFanout), "number of neighbours to which grapevine and fabric push a new block; 0: each protocol's default",
+			func(s *scenario.Scenario) { s.Settings.Fanout, s.Fabric.Fanout = f.fanout, f.fanout }},
 		{"seed", cli.Number(&f.seed), "seed of all random choices",
 			func(s *scenario.Scenario) { s.Seed = f.seed }},
 	}

@@ -21,21 +21,22 @@ The class "uniform" has:
 
   peers      4 to 150, of which 1 to 10 order by BFT
   links      10 Mbit/s to 1 Gbit/s, and 1 to 100 ms one way
+  queues     fair, or one drop-tail queue of 20 to 200 ms for each link
   payloads   250 B to 64 KiB, submitted to one peer, to a few, or to all
   load       up to 40 % of the link, or 25 % through one peer or outside a
-             full mesh, and at most 100 Mbit/s
+             full mesh, and at most 100 Mbit/s; it arrives at random times
 
 The class "mixed" adds regions, unequal links, firewalls, and up to 1 % loss.
+
+In the class "faulty", one peer of a uniform network is down or cut off for 3 to 15 s. The
+bound applies to the clients' own peers. The absent peer has to rejoin within 10 s plus 1.5
+times what the missed bytes take on its spare bandwidth. --duration counts from then.
 
 The class, --seed, --max-peers and its number determine a network. Most take seconds, but
 a large one with many small transactions takes minutes. Standard error has a line for each.
 After an interrupt the command reports those that have finished.`
 
-const (
-	maxSurveyed = 100_000 // networks: days of processor time
-	// maxSurveyLoad is for how long the event world can hold the heaviest load that is drawn.
-	maxSurveyLoad = time.Minute
-)
+const maxSurveyed = 100_000 // networks: days of processor time
 
 func surveyCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -51,7 +52,7 @@ func surveyCommand() *cobra.Command {
 	count, jobs, printed := 20, 1, 0
 
 	f := cmd.Flags()
-	f.Var(cli.Text(&series.Class, survey.Uniform, survey.Mixed), "class", "class of the networks: uniform or mixed")
+	f.Var(cli.Text(&series.Class, survey.Uniform, survey.Mixed, survey.Faulty), "class", "class of the networks: uniform, mixed or faulty")
 	f.Var(cli.Number(&series.Seed), "seed", "seed from which the networks are drawn")
 	f.Var(cli.Count(&series.MaxPeers, survey.MinPeers, survey.MaxPeers), "max-peers", "largest number of peers")
 	f.Var(cli.Duration(&series.Duration), "duration", "simulated time for which each network is under load")
@@ -62,8 +63,8 @@ func surveyCommand() *cobra.Command {
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch {
-		case series.Duration < time.Second || series.Duration > maxSurveyLoad:
-			return cli.Usagef("--duration %v: want 1s to %v", series.Duration, maxSurveyLoad)
+		case series.Duration < time.Second || series.Duration > survey.MaxDuration:
+			return cli.Usagef("--duration %v: want 1s to %v", series.Duration, survey.MaxDuration)
 		case printed > 0 && out.IsJSON():
 			return cli.Usagef("--print with -o json: a scenario file is TOML: leave -o out")
 		case printed > 0:

@@ -230,7 +230,10 @@ func (s *sweeper) plan(base scenario.Scenario, protocol string, loads []scenario
 // play runs the loads of one protocol, and adds its curve to the result.
 func (s *sweeper) play(series sweepSeries) error {
 	ctx, log := s.cmd.Context(), s.cmd.ErrOrStderr()
-	curve := &sweep.Curve{Protocol: series.protocol, World: series.world.name, Orderers: series.plans[0].Orderers}
+	curve := &sweep.Curve{
+		Protocol: series.protocol, World: series.world.name,
+		Orderers: series.plans[0].Orderers, Ordering: series.plans[0].OrderingProtocol(),
+	}
 
 	for i, plan := range series.plans {
 		if s.loads == "" && curve.IsSaturated() {

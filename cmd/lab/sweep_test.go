@@ -28,7 +28,7 @@ func TestLargeSweepFindsWhatTheLinksCarry(t *testing.T) {
 	}
 
 	svg, err := os.ReadFile(picture)
-	for _, name := range []string{"grapevine (4 orderers, world events)", "gossipsub (1 orderer, world packets)"} {
+	for _, name := range []string{"grapevine (4 orderers, ordering bft, world events)", "gossipsub (1 orderer, world packets)"} {
 		if !strings.Contains(string(svg), name) {
 			t.Errorf("the picture lacks %q: %v", name, err)
 		}

@@ -7,10 +7,14 @@ import (
 	"grapevine/dissemination/deadline"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/baseline/fabric"
+	"grapevine/testnet/scenario"
 )
 
 // fabrics has the settings of the two variants of Fabric's gossip, by protocol name.
-var fabrics = map[string]func() fabric.Config{"fabric": fabric.Fabric, "fabric-enhanced": fabric.Enhanced}
+var fabrics = map[string]func(scenario.FabricSettings) fabric.Config{
+	"fabric":          scenario.FabricSettings.Protocol,
+	"fabric-enhanced": func(scenario.FabricSettings) fabric.Config { return fabric.Enhanced() },
+}
 
 // fabricDriver is the driver of Fabric's gossip. Its core learns its neighbours' heights from its
 // own messages, so the driver ignores membership.
@@ -24,7 +28,7 @@ func newFabric(w *world, p *peer, seed uint64) driver {
 	for _, b := range w.blocks[:p.tip.Height] {
 		chain = append(chain, b.fabric())
 	}
-	return &fabricDriver{fabric.New(fabrics[w.out.Protocol](), seed, w.time(), chain), p}
+	return &fabricDriver{fabric.New(fabrics[w.out.Protocol](w.plan.Fabric), seed, w.time(), chain), p}
 }
 
 func (b *simBlock) fabric() fabric.Block {

@@ -110,7 +110,7 @@ func (g *gossip) newPeer(i int) (baselinePeer, error) {
 	if !g.connectsLikeNodes() {
 		return baseline.New(cfg, g.protocol == chunked, g.largest)
 	}
-	protocol := fabric.Fabric()
+	protocol := g.w.plan.Fabric.Protocol()
 	if g.protocol == enhanced {
 		protocol = fabric.Enhanced()
 	}

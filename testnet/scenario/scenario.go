@@ -46,11 +46,12 @@ type Scenario struct {
 	// Checks.Reach after the last block and the last fault.
 	Duration Duration `toml:"duration,omitzero"`
 
-	Settings Settings `toml:"settings,omitempty"`
-	Load     Load     `toml:"load"`
-	Link     Link     `toml:"link,omitempty"` // for every peer; classes and regions override it
-	Classes  []Class  `toml:"class,omitempty"`
-	Regions  []Region `toml:"region,omitempty"`
+	Settings Settings       `toml:"settings,omitempty"`
+	Fabric   FabricSettings `toml:"fabric,omitempty"`
+	Load     Load           `toml:"load"`
+	Link     Link           `toml:"link,omitempty"` // for every peer; classes and regions override it
+	Classes  []Class        `toml:"class,omitempty"`
+	Regions  []Region       `toml:"region,omitempty"`
 	// Uneven is the largest relative difference between the latency of a pair of peers and the
 	// latency from links and regions. Each pair has a fixed difference, drawn uniformly.
 	Uneven float64 `toml:"uneven,omitzero"`
@@ -301,6 +302,7 @@ func (s Scenario) Validate() error {
 	s.validateFirewalls(v)
 	s.validateLeaders(v)
 	s.Settings.validate(v)
+	s.Fabric.validate(v)
 	v.require(s.World == Events && s.Membership == Live || s.Settings.KeepFirst+s.Settings.KeepNear == 0,
 		"settings.keep_first %v, keep_near %v: want world = %q and membership = %q, where neighbours are drawn by the settings", s.Settings.KeepFirst, s.Settings.KeepNear, Events, Live)
 	s.Load.validate(v)

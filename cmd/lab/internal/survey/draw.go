@@ -22,6 +22,7 @@ import (
 const (
 	Uniform = "uniform" // all links are alike, and lose nothing
 	Mixed   = "mixed"   // regions, unequal links, firewalls and loss
+	Faulty  = "faulty"  // like Uniform, and one peer restarts or is cut off
 )
 
 // The ranges that define an ordinary network.
@@ -32,6 +33,7 @@ const (
 	minDelay, maxDelay = 1, 100   // ms, one way
 	minPayload         = 250      // bytes; the largest fills a transaction of 64 KiB
 	maxLoss            = 0.01
+	minQueue, maxQueue = 20, 200 // ms, of a drop-tail queue
 
 	// The load, as a share of what the links can carry.
 	minShare       = 0.01
@@ -39,6 +41,9 @@ const (
 	maxNarrowShare = 0.25  // through one origin, or outside a full mesh
 	maxLoad        = 100e6 // bits per second
 )
+
+// MaxDuration is for how long the event world can hold the heaviest load that is drawn.
+const MaxDuration = time.Minute
 
 // Bound returns the p99 latency within which a network counts as served, from its longest one-way delay.
 func Bound(delay time.Duration) time.Duration { return 20*delay + 500*time.Millisecond }
@@ -61,6 +66,8 @@ type Network struct {
 	TxSize   int     `json:"tx_size"`
 	TxRate   float64 `json:"tx_rate"`
 	Origins  []int   `json:"origins,omitempty"` // nil: all peers
+	Queue    int     `json:"queue_ms,omitzero"` // of the drop-tail queues; zero: the queues are fair
+	Fault    *Fault  `json:"fault,omitempty"`   // only in the class Faulty
 
 	// Only in the class Mixed; zero means that the network lacks the feature.
 	Regions   int     `json:"regions,omitzero"`
@@ -86,6 +93,13 @@ func (s Series) Draw(number int) Network {
 		n.drawFeatures(rng)
 	}
 	n.drawLoad(rng)
+
+	if rng.IntN(2) == 0 {
+		n.Queue = logUniform(rng, minQueue, maxQueue)
+	}
+	if s.Class == Faulty {
+		n.drawFault(rng)
+	}
 	return n
 }
 
@@ -150,7 +164,7 @@ func (n Network) share() float64 { return n.TxRate * float64(8*n.TxSize) / (floa
 
 func (n Network) delay() time.Duration { return time.Duration(n.Delay) * time.Millisecond }
 
-// features describes what the class Mixed has added.
+// features describes what the classes Mixed and Faulty have added.
 func (n Network) features() string {
 	var list []string
 	if n.Regions > 0 {
@@ -164,6 +178,9 @@ func (n Network) features() string {
 	}
 	if n.Loss > 0 {
 		list = append(list, fmt.Sprintf("%.1f %% loss", 100*n.Loss))
+	}
+	if f := n.Fault; f != nil {
+		list = append(list, fmt.Sprintf("%s of peer %d for %d s", f.Kind, f.Peer, f.Seconds))
 	}
 	return strings.Join(list, ", ")
 }

@@ -8,6 +8,9 @@ import (
 	"grapevine/testnet/scenario"
 )
 
+// loadBegins is when the first transaction is due.
+const loadBegins = 3 * time.Second
+
 // File returns the network as a scenario file, whose checks say whether it is served.
 func (n Network) File() string {
 	var b strings.Builder
@@ -22,18 +25,26 @@ func (n Network) File() string {
 	if n.Origins != nil {
 		fmt.Fprintf(&b, "tx_peers = %s\n", strings.ReplaceAll(fmt.Sprint(n.Origins), " ", ", "))
 	}
-	fmt.Fprintf(&b, "first = \"3s\"\nblocks = 1\nevery = %q\n", n.series.Duration)
+	fmt.Fprintf(&b, "arrivals = %q\nfirst = %q\nblocks = 1\nevery = %q\n", scenario.RandomArrivals, loadBegins, n.loadTime())
 
 	fmt.Fprintf(&b, "\n[link]\nup = \"%[1]dmbit\"\ndown = \"%[1]dmbit\"\nlatency = %q\n", n.Link, n.delay())
 	if n.Loss > 0 {
 		fmt.Fprintf(&b, "loss = %v\n", n.Loss)
+	}
+	if n.Queue > 0 {
+		fmt.Fprintf(&b, "queue = \"%dms\"\n", n.Queue)
 	}
 	if n.WideLink > 0 {
 		fmt.Fprintf(&b, "\n[[class]]\nname = \"wide\"\nshare = 0.5\nup = \"%[1]dmbit\"\ndown = \"%[1]dmbit\"\n", n.WideLink)
 	}
 	n.writeRegions(&b)
 
-	fmt.Fprintf(&b, "\n[checks]\nall_p99 = %q\nin_order = true\n", Bound(n.delay()))
+	if f := n.Fault; f != nil {
+		fmt.Fprintf(&b, "\n[[fault]]\nkind = %q\npeers = [%d]\nat = %q\nfor = %q\n", f.Kind, f.Peer, loadBegins+faultAfter, f.away())
+		fmt.Fprintf(&b, "\n[checks]\nown_p99 = %q\nrejoin = %q\nin_order = true\n", Bound(n.delay()), n.rejoinBound())
+	} else {
+		fmt.Fprintf(&b, "\n[checks]\nall_p99 = %q\nin_order = true\n", Bound(n.delay()))
+	}
 	return b.String()
 }
 

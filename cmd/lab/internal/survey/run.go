@@ -6,6 +6,7 @@ import (
 
 	"grapevine/testnet/events"
 	"grapevine/testnet/outcome"
+	"grapevine/testnet/report"
 	"grapevine/testnet/scenario"
 )
 
@@ -69,6 +70,9 @@ func (n Network) run(ctx context.Context) Result {
 
 	r.Run = new(o.Row())
 	r.Breaches = outcome.Judge(plan, o)
+	if refused := r.txs().Refused; n.Fault != nil && refused > 0 { // Judge excuses refusals in a run with faults
+		r.Breaches = append(r.Breaches, report.Count(refused, "transaction")+" refused by peers without a fault: want none")
+	}
 	r.Served = len(r.Breaches) == 0
 	return r
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestDrawnNetworksAreOrdinaryAndVaried(t *testing.T) {
-	for _, class := range []string{Uniform, Mixed} {
+	for _, class := range []string{Uniform, Mixed, Faulty} {
 		seen := map[string]bool{}
 		for number := range 200 {
 			n := Series{Class: class, Seed: 1, MaxPeers: MaxPeers, Duration: time.Second}.Draw(number)
@@ -32,13 +32,15 @@ func TestDrawnNetworksAreOrdinaryAndVaried(t *testing.T) {
 				"one origin": len(p.Load.TxPeers) == 1, "a few": len(p.Load.TxPeers) > 1, "all": p.Load.TxPeers == nil,
 				"sparse": p.Peers > 128, "heavy": n.share() > 0.35, "one orderer": p.Orderers == 1,
 				"regions": p.Regions != nil, "unequal": p.Classes != nil, "firewalls": p.IsRestricted(), "loss": p.Link.Loss > 0,
+				"fair": p.Link.Queue == 0, "drop-tail": p.Link.Queue > 0,
+				"crash": p.Faults != nil && p.Faults[0].Kind == scenario.Crash, "cut": p.Faults != nil && p.Faults[0].Kind == scenario.Cut,
 			} {
 				if is {
 					seen[kind] = true
 				}
 			}
 		}
-		if want := map[string]int{Uniform: 6, Mixed: 10}[class]; len(seen) != want {
+		if want := map[string]int{Uniform: 8, Mixed: 12, Faulty: 9}[class]; len(seen) != want {
 			t.Errorf("class %s has %v, want %d kinds", class, seen, want)
 		}
 	}
@@ -59,11 +61,16 @@ func rules(p *scenario.Plan) map[string]bool {
 	}
 
 	return map[string]bool{
-		"size":  p.Peers >= 4 && p.Peers <= 150 && p.Orderers <= 10,
-		"link":  p.LinkRate() >= 10e6 && p.LinkRate() <= 1e9 && p.Link.Loss <= 0.01,
-		"delay": delay >= time.Millisecond && delay <= 100*time.Millisecond,
-		"load":  load <= min(100e6, share*float64(p.LinkRate())) && p.Load.TxSize > 250,
-		"bound": p.Checks.AllP99.D() == 20*delay+time.Second/2,
+		"size":     p.Peers >= 4 && p.Peers <= 150 && p.Orderers <= 10,
+		"link":     p.LinkRate() >= 10e6 && p.LinkRate() <= 1e9 && p.Link.Loss <= 0.01,
+		"delay":    delay >= time.Millisecond && delay <= 100*time.Millisecond,
+		"load":     load <= min(100e6, share*float64(p.LinkRate())) && p.Load.TxSize > 250,
+		"bound":    max(p.Checks.AllP99, p.Checks.OwnP99).D() == 20*delay+time.Second/2,
+		"arrivals": p.Load.Arrivals == scenario.RandomArrivals,
+		"fault": !slices.ContainsFunc(p.Faults, func(f scenario.Fault) bool {
+			isNeeded := f.Peers[0] == 0 || slices.Contains(p.TxPeers(), f.Peers[0])
+			return isNeeded || (f.At+f.For+p.Checks.Rejoin).D() >= p.Quiet()
+		}),
 	}
 }
 

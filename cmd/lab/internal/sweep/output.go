@@ -41,7 +41,11 @@ func (r *Result) title() string {
 }
 
 func (c *Curve) name() string {
-	return fmt.Sprintf("%s (%s, world %s)", c.Protocol, report.Count(c.Orderers, "orderer"), c.World)
+	orderers := report.Count(c.Orderers, "orderer")
+	if c.Orderers > 1 {
+		orderers += ", ordering " + c.Ordering
+	}
+	return fmt.Sprintf("%s (%s, world %s)", c.Protocol, orderers, c.World)
 }
 
 // WriteTable writes a table for each protocol, and what the protocol carries.
@@ -51,6 +55,11 @@ func (r *Result) WriteTable(w io.Writer, width int) error {
 	for _, c := range r.Curves {
 		fmt.Fprintf(&b, "\n%s:\n", c.name())
 		_ = report.WriteAligned(&b, width, columns, c.Points) // a Builder never fails
+		for _, p := range c.Points {
+			for _, rejoin := range p.Rejoins {
+				fmt.Fprintf(&b, "at %s, %v\n", megabits(p.OfferedBits), rejoin)
+			}
+		}
 		fmt.Fprintf(&b, "with a p99 within %s and no refusals, it carries %s\n", seconds(r.Within), r.capacity(c))
 	}
 	_, err := io.WriteString(w, b.String())

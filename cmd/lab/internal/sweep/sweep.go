@@ -28,6 +28,7 @@ type Curve struct {
 	Protocol string `json:"protocol"`
 	World    string `json:"world"`
 	Orderers int    `json:"orderers"`
+	Ordering string `json:"ordering"` // solo, bft or raft
 	// Carries is the highest offered load up to which all runs were carried; zero: not even the first was.
 	Carries outcome.Figure `json:"carries_bits_per_s"`
 	Points  []Point        `json:"points"`
@@ -36,15 +37,16 @@ type Curve struct {
 // Point is the run of one load.
 type Point struct {
 	outcome.TxFigures
-	LeaderChanges int      `json:"leader_changes"`
-	Carried       bool     `json:"carried"`            // all of the load was committed, and its p99 is within the bound
-	Breaches      []string `json:"breaches,omitempty"` // failed checks that overload does not explain
+	LeaderChanges int              `json:"leader_changes"`
+	Carried       bool             `json:"carried"`            // all of the load was committed, and its p99 is within the bound
+	Breaches      []string         `json:"breaches,omitempty"` // failed checks that overload does not explain
+	Rejoins       []outcome.Rejoin `json:"rejoins,omitempty"`
 }
 
 // Add judges a run, and adds it to the curve.
 func (c *Curve) Add(plan *scenario.Plan, o *outcome.Outcome, within outcome.Figure) Point {
 	row := o.Row()
-	p := Point{LeaderChanges: row.LeaderChanges, Breaches: breaches(plan, *o)}
+	p := Point{LeaderChanges: row.LeaderChanges, Breaches: breaches(plan, *o), Rejoins: row.Rejoins}
 	if row.Txs != nil {
 		p.TxFigures = *row.Txs
 	}

@@ -235,19 +235,41 @@ func (o *Outcome) Expected() int {
 	return n
 }
 
-// producers returns the blocks' indices by ID, and the producer of each block, or -1 when it is unknown.
+// producers returns the blocks' indices by ID, and the producer of each block, or -1 when it is unknown. An orderer that has spread
+// another's block again accepts it as its own, too. Leaders are stable, so the claim counts that continues a term, or else begins the
+// longest one.
 func (o *Outcome) producers() (byID map[block.ID]int, producers []int) {
 	byID = make(map[block.ID]int, len(o.Blocks))
-	producers = make([]int, len(o.Blocks))
 	for i, b := range o.Blocks {
-		byID[b.ID], producers[i] = i, -1
+		byID[b.ID] = i
 	}
+	claims := make([][]int, len(o.Blocks))
 	for _, a := range o.Arrivals {
 		if b, ok := byID[a.ID]; ok && a.Via == arrival.Own {
-			producers[b] = a.Peer
+			claims[b] = append(claims[b], a.Peer)
 		}
 	}
+
+	for len(producers) < len(claims) {
+		producers = append(producers, longestTerm(claims[len(producers):])...)
+	}
 	return byID, producers
+}
+
+// longestTerm returns the peer that claims the most consecutive blocks from the first on, once for each of them. If nobody claims the
+// first block, it returns -1 once.
+func longestTerm(claims [][]int) []int {
+	leader, longest := -1, 1
+	for _, peer := range claims[0] {
+		length := 1
+		for length < len(claims) && slices.Contains(claims[length], peer) {
+			length++
+		}
+		if length >= longest {
+			leader, longest = peer, length
+		}
+	}
+	return slices.Repeat([]int{leader}, longest)
 }
 
 // parts computes Row.Parts. It omits parts without any expected delivery, such as a class with only the

@@ -215,3 +215,17 @@ func ExampleWriteTable_withoutBlocks() {
 	// protocol   world  peers  blocks  bytes/peer/s  changes known to all after  peers estimated within
 	// grapevine  events      2       0       2.0 KiB                  90000.0 ms                  1.23 %
 }
+
+func TestFollowerThatSpreadsABlockAgainIsNoNewLeader(t *testing.T) {
+	o := &Outcome{Peers: make([]Peer, 4)}
+	for i, claims := range [][]int{{0, 2}, {0}, {3, 0, 2}, {0}, {1, 3}, {1}} {
+		id := block.ID{byte(i)}
+		o.Blocks = append(o.Blocks, Block{ID: id})
+		for _, peer := range claims {
+			o.Arrivals = append(o.Arrivals, Arrival{Peer: peer, ID: id, Via: arrival.Own})
+		}
+	}
+	if got := o.Row().LeaderChanges; got != 1 {
+		t.Errorf("%d new leaders, want only peer 1", got)
+	}
+}

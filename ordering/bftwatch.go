@@ -6,21 +6,14 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/ordering/bft"
 	"grapevine/internal/ordering/cutting"
 	"grapevine/mempool"
 )
 
-// backlog returns which transactions are watched together: those that have waited for half a time-out. The batches of all orderers fit into
-// half a block.
+// backlog returns which transactions are watched together.
 func (m *bftMember) backlog(now time.Time) mempool.Backlog {
-	cut, parts := m.drafter.settings.clamped(m.rules.Limits), 2*len(m.rules.Orderers)
-	return mempool.Backlog{
-		By:       now.Add(-m.core.Timeout() / 2),
-		MaxCount: cut.MaxTxs / parts,
-		MaxBytes: min(cut.PreferredBytes/parts, bft.MaxWatchedBytes),
-		MaxGas:   (m.rules.MaxBlockGas + uint64(parts) - 1) / uint64(parts), // rounded up, since zero means no limit
-	}
+	full := m.drafter.settings.clamped(m.rules.Limits)
+	return mempool.Backlog(m.core.NextBatch(now, full.MaxTxs, full.PreferredBytes, m.rules.MaxBlockGas))
 }
 
 // watchTurn returns bft.Set.Turn for a network's rules.
@@ -31,13 +24,11 @@ func watchTurn(r *chain.Rules) time.Duration {
 	return max(r.MinBlockInterval, cutting.MaxDelay)
 }
 
-// handOverTxs sends the watched transactions to another orderer. The leader does not get those that it has proposed.
-// The others do, since one of them has to propose them again if the leader fails.
+// handOverTxs sends the watched transactions to another orderer.
 func (m *bftMember) handOverTxs(to block.PublicKey) {
 	txs := m.cfg.Pool.Watched()
-	isLeader := to == m.core.Status().Leader
 	for _, b := range m.proposed {
-		if isLeader && b.Producer == to {
+		if m.core.HandOverOmits(to, b.Producer) {
 			isProposed := txIDs(b)
 			txs = slices.DeleteFunc(txs, func(t *block.Tx) bool { return isProposed[t.ID()] })
 		}

@@ -72,11 +72,8 @@ func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig, decided *block.B
 	s.settledAt = time.Time{}
 	if settle := s.core.Settle(oldest, network); settle > 0 && !cfg.clockSetBack(now, oldest) {
 		arrivedBy = now.Add(-settle)
-		if count, bytes, _ = s.pool.Selectable(arrivedBy); count == 0 && total > 0 {
-			s.settledAt = oldest.Add(settle)
-		} else if count < total {
-			s.settledAt = now.Add(settle)
-		}
+		count, bytes, _ = s.pool.Selectable(arrivedBy)
+		s.settledAt = cutting.NextSettled(now, oldest, settle, count, total)
 	}
 	if decided != nil {
 		count, bytes = count-len(decided.Txs), bytes-int(decided.BodySize)
@@ -180,7 +177,7 @@ func (s *timedSchedule) made(now time.Time, b *block.Block) {
 }
 
 func (s *timedSchedule) awaitSettled(now time.Time) {
-	s.settledAt = now.Add(max(s.cutter.cfg.Settle, 0))
+	s.settledAt = cutting.AllSettled(now, s.cutter.cfg.Settle)
 }
 
 func (s *timedSchedule) deadline() time.Time {

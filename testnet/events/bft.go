@@ -19,6 +19,9 @@ import (
 type bftMember struct {
 	*orderer
 	core *bft.Core
+
+	watched bft.Pending
+	batch   []*block.Tx // the transactions of watched that the ledger lacks
 }
 
 // ValidHeader implements bft.Valid, since all simulated blocks are valid.
@@ -109,20 +112,37 @@ func (m *bftMember) applyEffects(w *world) bool {
 	return changed || len(list) > 0
 }
 
-// pending returns the oldest transaction. Without users' transactions it stands for the planned block that is due.
+// pending returns the watched batch, which stays until all of it is committed. Without users' transactions it stands for the planned
+// block that is due.
 func (m *bftMember) pending(w *world) bft.Pending {
-	p, number := bft.Pending{Arrival: m.oldestPending(w)}, m.peer.tip.Height
-	if entries := m.peer.pool.entries; len(entries) > 0 {
-		number = uint64(entries[0].number)
+	m.batch = slices.DeleteFunc(m.batch, func(t *block.Tx) bool { return w.users.isCommitted(m.peer, t.Nonce) })
+	if len(m.batch) > 0 {
+		return m.watched
 	}
-	binary.BigEndian.PutUint64(p.ID[:], number+1)
-	return p
+
+	number := m.peer.tip.Height
+	if pool := &m.peer.pool; len(pool.entries) > 0 {
+		next := m.core.NextBatch(w.time(), fullBlock.Txs, fullBlock.Bytes, 0)
+		count := fitting(pool.arrivedBy(next.By.UnixNano()-w.start), next.MaxCount, next.MaxBytes)
+		m.batch = w.txsOf(pool.entries[:max(count, 1)])
+		number = m.batch[0].Nonce
+	}
+	m.watched = bft.Pending{Arrival: m.oldestPending(w)}
+	binary.BigEndian.PutUint64(m.watched.ID[:], number+1)
+	return m.watched
 }
 
-// handOver sends the oldest transaction to another orderer.
+// handOver sends the watched transactions to another orderer.
 func (m *bftMember) handOver(w *world, to block.PublicKey) {
-	if entries := m.peer.pool.entries; len(entries) > 0 {
-		msg := &message.Txs{Txs: []*block.Tx{w.users.txs[entries[0].number].Tx}, Pushed: true, Orderers: []uint64{0}}
+	txs := slices.Clone(m.batch)
+	for _, b := range m.complete {
+		if m.core.Holds(b.id) && m.core.HandOverOmits(to, b.signed.Producer) {
+			txs = slices.DeleteFunc(txs, func(t *block.Tx) bool { return slices.Contains(b.body, t) })
+		}
+	}
+
+	if len(txs) > 0 {
+		msg := &message.Txs{Txs: txs, Pushed: true, Orderers: []uint64{0}}
 		m.peer.send(w, w.orderers.peer(w, to), msg.Lane(), int64(message.Size(msg)), protocolMessage{msg})
 	}
 }

@@ -28,6 +28,7 @@
 //   - Data is lost in units of 4 or 8 KiB instead of single packets. A congested link delays data, whereas a real CoDel queue would
 //     drop it. Acknowledgements and idle control traffic never wait in queues.
 //   - Transaction pools are unlimited, and transactions never expire. A peer refuses requests only by a node's admission control.
+//     Blocks and watched batches take transactions in order of arrival, whereas the sources of a node's pool take turns.
 //   - To model gossip, each peer floods transactions to 3 or 4 neighbours in a random connected mesh. This produces more copies and a
 //     lower p99 latency than real GossipSub.
 //

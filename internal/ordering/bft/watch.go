@@ -33,6 +33,32 @@ type handOver struct {
 	at time.Time
 }
 
+// Batch says which transactions are watched together with a first one. The driver's pool selects them.
+type Batch struct {
+	By       time.Time // they have arrived by this time
+	MaxCount int       // of the whole batch
+	MaxBytes int
+	MaxGas   uint64 // zero: no limit
+}
+
+// NextBatch returns what a new batch covers, from the size of a full block: the transactions that have waited for half a time-out. The
+// batches of all orderers fit into half a block.
+func (c *Core) NextBatch(now time.Time, blockTxs, blockBytes int, blockGas uint64) Batch {
+	parts := 2 * max(len(c.set.Orderers), 1)
+	return Batch{
+		By:       now.Add(-c.Timeout() / 2),
+		MaxCount: blockTxs / parts,
+		MaxBytes: min(blockBytes/parts, MaxWatchedBytes),
+		MaxGas:   (blockGas + uint64(parts) - 1) / uint64(parts), // rounded up, since zero means no limit
+	}
+}
+
+// HandOverOmits reports whether a HandOver to an orderer leaves out the transactions of a proposed block. The leader does not get those
+// that it has proposed. The others do, since one of them has to propose them again if the leader fails.
+func (c *Core) HandOverOmits(to, producer block.PublicKey) bool {
+	return to == producer && to == c.Status().Leader
+}
+
 // SetPending reports the batch to watch. It should stay the same until all of it is committed.
 func (c *Core) SetPending(watched Pending) { c.watched = watched }
 

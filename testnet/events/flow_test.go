@@ -179,6 +179,7 @@ type numbered struct {
 func (n numbered) deliver(*world, *peer, *peer) { *n.order = append(*n.order, n.i) }
 
 // What a cut swallowed is sent again when it is over, without a new connection.
+// The next probe comes before a node would replace the connection.
 func TestACutIsOutlived(t *testing.T) {
 	w, f := flowOf(t, nil)
 	var at []time.Duration
@@ -186,7 +187,7 @@ func TestACutIsOutlived(t *testing.T) {
 	w.play(int64(150 * time.Millisecond))
 	w.peers[1].partition = 1
 	w.checkLinks()
-	w.play(int64(10 * time.Second))
+	w.play(int64(5 * time.Second))
 	if len(at) != 0 {
 		t.Fatal("a message passed a cut link")
 	}

@@ -98,10 +98,12 @@ func (w *world) checkLinks() {
 		for _, f := range a.flows {
 			k := pairOf(a, f.to)
 			_, wasDead := w.deadLinks[k]
-			switch {
-			case w.passes(a, f.to):
+			switch passes := w.passes(a, f.to); {
+			case passes && wasDead:
 				delete(w.deadLinks, k)
-			case !wasDead:
+				w.recoverFromOutage(f)
+				w.recoverFromOutage(f.to.flow(a.number))
+			case !passes && !wasDead:
 				w.deadLinks[k] = w.now
 				w.after(idleTimeout, handlerFunc(func(w *world) { w.expire(k) }))
 			}

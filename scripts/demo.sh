@@ -2,7 +2,8 @@
 # The main job, once, on this machine: builds, starts a testnet of real peers with four
 # orderers, submits every line of a file through peers chosen at random, and shows how
 # each block spreads. In the middle it kills the leader of the orderers, and goes on.
-# Then it checks that all ledgers agree and hold every line exactly once.
+# Then it cuts a peer off, heals the cut, checks that all ledgers agree and hold every
+# line exactly once, and shows which blocks came by push, by pull and by catch-up.
 set -euo pipefail
 here=$PWD
 cd "$(dirname "$0")/.."
@@ -100,17 +101,19 @@ trap 'exit 143' TERM
 say "starting $(count "$peers" peer) on this machine"
 started=$SECONDS
 small=$((lines / 20 > 25 ? lines / 20 : 25)) # transactions a block, so that there are some to watch
-settings=(--block-max-txs "$small")
+# With the default fan-out, push alone would reach every peer of so small a network.
+settings=(--block-max-txs "$small" --latency 10ms --fanout 2)
 ((peers < 4)) || settings+=(--orderers 4)
 [[ -n $fresh || ! -f $dir/testnet.json ]] || settings=() # it has its own
 [[ -z $ordering ]] || settings+=(--ordering "$ordering")
 up=true starting=true # from here on there may be processes; while it starts them peer says how that ends
-"$peer" testnet up -n "$peers" --dir "$dir" $fresh "${settings[@]}" || {
+"$peer" testnet up -n "$peers" --dir "$dir" $fresh ${settings[@]+"${settings[@]}"} || {
 	code=$?
 	up=false # it leaves none when it fails
 	exit "$code"
 }
 starting=false
+[[ ${settings[*]-} != *--fanout* ]] || echo 'The fan-out is only 2, so that push misses some peers, and pull has to repair that.'
 
 # status prints a number of the network's status.
 status() { "$peer" testnet status --dir "$dir" -o json | sed -n "s/.*\"$1\": *\([0-9]*\).*/\1/p"; }
@@ -145,8 +148,27 @@ if [[ -n $killed ]]; then
 	"$peer" testnet start "$killed" --dir "$dir"
 fi
 
+# An existing testnet may have no links. The chain must go on without the peer, so it is not the leader.
+cut=''
+if ((peers > 1)) && [[ -d $dir/testnet-links ]]; then
+	cut=$((peers - 1))
+	((peers > 4)) || cut=${killed:-$cut}
+	say "cutting peer $cut off, while the others commit random transactions for five seconds"
+	"$peer" testnet cut "$cut" --dir "$dir"
+	"$peer" testnet load --rate 20 --duration 5s --through "$(((cut + 1) % peers))" --dir "$dir" >/dev/null
+	"$peer" testnet status --dir "$dir" | grep -Ev '^(link of|partition:)'
+
+	say 'healing the cut'
+	"$peer" testnet heal "$cut" --dir "$dir"
+fi
+
 say "checking that all ledgers agree and hold every line of $file exactly once"
 "$peer" testnet check "$file" --dir "$dir"
+
+if [[ -n $cut ]]; then
+	say "how the blocks came: push spreads them, pull fills small gaps, and catch-up long ones, as at peer $cut"
+	"$peer" testnet report --by-peer --dir "$dir"
+fi
 
 if $keep; then
 	api=$("$peer" testnet status --dir "$dir" -o json | sed -n 's/.*"api": *"\([^"]*\)".*/\1/p' | head -1)
@@ -158,6 +180,8 @@ if $keep; then
   $peer testnet watch --dir $dir
   $peer testnet kill $((peers - 1)) --dir $dir
   $peer testnet start $((peers - 1)) --dir $dir
+  $peer testnet cut leader --dir $dir
+  $peer testnet heal --dir $dir
   $peer testnet report --dir $dir
   $peer testnet down --dir $dir
 NEXT

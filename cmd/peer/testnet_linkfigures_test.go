@@ -1,12 +1,20 @@
 package main
 
 import (
+	"io"
 	"math"
 	"net"
+	"net/http"
 	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/p2p/emulation"
 	"grapevine/internal/test/testkit"
 )
@@ -16,7 +24,7 @@ func TestFiguresOfLinks(t *testing.T) {
 	if os.Getenv("GRAPEVINE_FIGURES") == "" {
 		t.Skip("scripts/soak.sh --figures runs it")
 	}
-	n := newTestnet(t, 7, "--latency", "50ms", "--block-max-txs", "10")
+	n := newTestnet(t, 7, "--latency", "50ms")
 	opened := testkit.Must(openNetwork(n.dir))
 	defer opened.close()
 	compare := func(what string, measured, flag float64) {
@@ -37,19 +45,44 @@ func TestFiguresOfLinks(t *testing.T) {
 	compare("loss in %", 100*measureLoss(opened), 1)
 }
 
-// measureCatchUp returns the bits of payload a second that peer 6 fetches after an absence, on links with a bandwidth.
+// measureCatchUp returns the bits a second that peer 6 receives in the middle of a catch-up, on links with a bandwidth.
 func (n testnet) measureCatchUp(t *testing.T, opened *network, bandwidth string) float64 {
-	const payloadBits = 8 * 100 * 10 * 60_000
+	const lines, lineBytes = 800, 60_000
+	missed := filepath.Join(t.TempDir(), "lines")
+	clitest.Write(t, strings.Repeat(strings.Repeat("x", lineBytes)+"\n", lines), missed)
 	n.prints(t, "kill 6")
-	n.prints(t, "load --rate 100 --duration 10s --size 60000")
-	if err := opened.awaitIdle(t.Context(), opened.trafficPeers()[:6], hang); err != nil {
-		t.Fatal(err)
-	}
+	n.do(t, "submit", missed, "--wait", "--timeout", hang.String()).Want(t, cli.ExitOK)
 	n.prints(t, "link --bandwidth "+bandwidth)
 
-	began := time.Now()
-	n.prints(t, "start 6")
-	return payloadBits / time.Since(began).Seconds()
+	awaitShare := func(share float64) (bytes float64, at time.Time) {
+		testkit.Wait(t, "the peer catches up", func() bool {
+			bytes = receivedBytes(opened.Peers[6].API)
+			return bytes >= share*lines*lineBytes
+		})
+		return bytes, time.Now()
+	}
+	started := clitest.Start(t, program.Command(t, n.args("start", "6")...))
+	first, began := awaitShare(0.1)
+	last, ended := awaitShare(0.8)
+	started().Want(t, cli.ExitOK)
+	return 8 * (last - first) / ended.Sub(began).Seconds()
+}
+
+var receivedMetric = regexp.MustCompile(`grapevine_p2p_bytes_total\{.*direction="in".*\} (\S+)`)
+
+// receivedBytes returns the size of the messages that a peer has received, without QUIC's overhead, or 0 if it does not answer yet.
+func receivedBytes(api string) (sum float64) {
+	res, err := http.Get("http://" + api + "/metrics")
+	if err != nil {
+		return 0
+	}
+	defer res.Body.Close()
+
+	metrics := string(testkit.Must(io.ReadAll(res.Body)))
+	for _, match := range receivedMetric.FindAllStringSubmatch(metrics, -1) {
+		sum += testkit.Must(strconv.ParseFloat(match[1], 64))
+	}
+	return sum
 }
 
 // measureLoss takes the place of peer 6, which is down, and pings the others. It returns the share of packets lost each way.

@@ -3,6 +3,7 @@ package processes
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"grapevine/internal/p2p/emulation"
@@ -93,6 +94,19 @@ func (w *world) createLinks(ctx context.Context) error {
 	}
 	_, err := w.dir.Change(ctx, w.links.fill)
 	return err
+}
+
+// checkOnLinks returns an error if the run has links, and one of these running peers ignores them.
+func (w *world) checkOnLinks(peers []int) error {
+	if w.links == nil {
+		return nil
+	}
+	for _, i := range peers {
+		if _, isOnLink := w.dir.State(i); !isOnLink {
+			return fmt.Errorf("peer %d ignores its link: %s must be of release 0.7.0 or later", i, w.net.Binary)
+		}
+	}
+	return nil
 }
 
 // warnOfLateness calls warn, unless it is nil, if the machine has not kept up with the links.

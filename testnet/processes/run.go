@@ -176,7 +176,10 @@ func (w *world) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return w.net.Await(ctx, starts)
+	if err := w.net.Await(ctx, starts); err != nil {
+		return err
+	}
+	return w.checkOnLinks(first)
 }
 
 // start launches or restarts peers, and does not wait until they are ready.

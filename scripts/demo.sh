@@ -166,7 +166,7 @@ say "checking that all ledgers agree and hold every line of $file exactly once"
 "$peer" testnet check "$file" --dir "$dir"
 
 if [[ -n $cut ]]; then
-	say "how the blocks came: push spreads them, pull fills small gaps, and catch-up long ones, as at peer $cut"
+	say "how the blocks came: push spreads them, pull fills small gaps, and catch-up long ones"
 	"$peer" testnet report --by-peer --dir "$dir"
 fi
 

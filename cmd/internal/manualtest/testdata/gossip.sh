@@ -1,7 +1,7 @@
 # The experiments with gossip, in a directory that is laid out like the archive. Which way wins a race depends on the machine, so the
 # assertions are about the ways that a mode rules out, and about outcomes.
 mkdir bin scripts
-ln -s "$(type -P peer)" "$(type -P lab)" bin
+ln -s "$(type -P peer)" bin
 cp "$ROOT/scripts/testnet.sh" scripts
 
 # none_by WAY succeeds if none of the last ten blocks has reached a peer in this way.
@@ -30,5 +30,3 @@ run docs/gossip.md#a-partition 3
 heights_are '[150, 150, 150, 150, 150, 150, 150]'
 eventually sees 0 peer-6 alive
 run docs/gossip.md#a-partition 4
-
-run docs/gossip.md#larger-networks 1

@@ -25,3 +25,14 @@ func TestConnectionRecoversSoonAfterAnOutage(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageShrinksTheWindowOnce(t *testing.T) {
+	w, f := flowOf(t, nil)
+	w.apply(scenario.Event{Kind: scenario.Partition, Peers: []int{1}})
+	f.send(w, wire.Txs, 1<<20, heard{})
+	w.play(w.now + int64(10*time.Second))
+
+	if want := int64(initialWindow * 7 / 10); f.window != want {
+		t.Errorf("the window has %d bytes, want %d", f.window, want)
+	}
+}

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Takes the README's picture of the page that every node serves: of a testnet of seven real peers, under some load.
+# Takes the README's picture of the page that every node serves: of a testnet of seven real peers on emulated links, under some load.
+# The small fan-out makes blocks take several hops.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -34,11 +35,11 @@ go build -o bin/peer ./cmd/peer
 dir=$(mktemp -d)
 load=
 trap '[[ -z $load ]] || kill "$load"; bin/peer testnet down --dir "$dir/net" >/dev/null; rm -rf -- "$dir"' EXIT
-api=$(bin/peer testnet up -n 7 --dir "$dir/net" | sed -n 's/^1  *\([^ ]*\).*/\1/p')
-bin/peer testnet load --rate 40 --duration 1m --dir "$dir/net" >/dev/null 2>&1 &
+api=$(bin/peer testnet up -n 7 --latency 50ms --bandwidth 20mbit --fanout 2 --dir "$dir/net" | sed -n 's/^1  *\([^ ]*\).*/\1/p')
+bin/peer testnet load --rate 4 --duration 1m --dir "$dir/net" >/dev/null 2>&1 &
 load=$!
 sleep 8 # of blocks, before there is a picture of them
-"$browser" --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$dir/browser" --window-size=1110,690 \
+"$browser" --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$dir/browser" --window-size=1110,720 \
 	--virtual-time-budget=9000 --screenshot="$dir/page.png" "http://$api/" 2>"$dir/log" || { cat "$dir/log" >&2 && exit 1; }
 mv "$dir/page.png" "$file"
 echo "$file: $(wc -c <"$file") bytes"

@@ -151,6 +151,7 @@ func killed(t *testing.T, p *page, dir string, gone local.Peer) {
 	p.await(t, fmt.Sprintf(`document.querySelector("#state .trouble")?.textContent.includes(%q)`, gone.ID[len(gone.ID)-8:]))
 	t.Logf("it is shown after %.1f s", time.Since(begun).Seconds())
 	p.await(t, fmt.Sprintf(`document.querySelector("#peers-rows .absent a").title === %q`, gone.ID))
+	p.await(t, `document.querySelector("#peers-rows .absent").cells[3].textContent === "unknown"`)
 }
 
 // account waits until the page shows each entry of the killed peer's history once. It has drawn that history many times by now.

@@ -204,7 +204,7 @@ func TestOddNodes(t *testing.T) {
 		p.await(t, `document.querySelector("#round:not([hidden])")?.textContent.endsWith("round 2 of the next block. At block 7, silent replaced this as the leader: no proposal.")`)
 		p.await(t, `document.querySelector("#state .grave a[download]")?.href === "data:text/plain,01ab%0A" && document.querySelector("#state").textContent.includes("No further orderer may fail.")`)
 		n.become(func() { n.away, n.faulty = true, false })
-		p.await(t, figure("Leader", "–", "1 of 2 is down"))
+		p.await(t, figure("Leader", "–", "1 of 2 unreachable"))
 		p.await(t, roles("orderer; this peer, orderer"))
 		n.become(func() { n.several, n.away = false, false })
 	})

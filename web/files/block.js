@@ -90,7 +90,7 @@ export class OneBlock {
 		if (!block) return this.#drawNone();
 		write(byId("block-title"), `Block ${count(block.height)}`);
 		const reach = this.#model.reach(block);
-		write(byId("block-note"), `on ${share(reach)} peers` + (block.times.length > 1 ? `, the last after ${duration(block.times.at(-1))}` : ""));
+		write(byId("block-note"), `on ${share(reach)} live peers` + (block.times.length > 1 ? `, the last after ${duration(block.times.at(-1))}` : ""));
 		write(byId("block-facts"), block.seen ? [`Made at ${this.#source.clock(block.time)}`, Number.isNaN(block.txs) ? "" : things(block.txs, "transaction"), bytes(block.bytes), `ID ${block.id.slice(0, 16)}`].filter(Boolean).join(" · ") : "");
 		this.#silent = block.arrivals && block.time < now - YOUNG ? Math.max(0, reach.on - block.arrivals.size) : 0;
 		this.#picture(block, reach.telling);

@@ -62,3 +62,6 @@ export const moment = ms => dayTime.format(ms);
 
 /** A peer's short name, as the node's log has it. Those of recordings have a short one already. */
 export const short = id => id.length > 20 ? id.slice(-8) : id;
+
+/** The order of names, in which peer-2 comes before peer-10. */
+export const byName = new Intl.Collator("en", { numeric: true });

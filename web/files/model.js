@@ -339,7 +339,9 @@ export class Model {
 		const said = this.#live.map(m => m.height).sort((a, b) => b - a)[1] ?? 0;
 		if (s && said > this.tip + 20) out.push({ kind: "behind", text: `This peer is ${said - this.tip} blocks behind.` });
 		const away = this.members.filter(isAway);
-		if (away.length) out.push({ kind: "away", away });
+		const reached = this.members.filter(m => m.state === "alive");
+		const isMinority = away.length > reached.length && reached.some(m => m.self); // a recording has no peer of its own
+		if (away.length) out.push({ kind: "away", away, isMinority });
 		return out;
 	}
 }

@@ -1,7 +1,7 @@
 // What is wrong, and the network in figures.
 
 import { byId, keep, make, write } from "./dom.js";
-import { NONE, ago, bytes, clock, count, duration, rough, seconds, short, things } from "./format.js";
+import { NONE, ago, byName, bytes, clock, count, duration, rough, seconds, short, things } from "./format.js";
 import { isAway, orderersOf } from "./model.js";
 
 /** A figure: its name, the number, its unit, and what else there is to say. */
@@ -56,7 +56,7 @@ export class Network {
 			figure("Half the peers reached in", f.spread.total ? duration(f.spread.p50) : NONE, "", f.spread.total
 				? `95 % in ${duration(f.spread.p95)}, all in ${duration(f.spread.slowest)}` : "none in the last 5 minutes", true),
 		];
-		const peers = figure("Peers", count(live.length), "live", gone ? `${count(gone)} down` : "none down");
+		const peers = figure("Peers", count(live.length), "live", gone ? `${count(gone)} unreachable` : "all reachable");
 		if (this.#source.recorded) return [...chain, peers];
 		const pools = network?.seen ? `${count(network.seen.pool_txs)} in all pools` : bytes(status.pool_bytes);
 		return [
@@ -72,10 +72,9 @@ export class Network {
 function ordererFigure({ status, members, nameOf }) {
 	const orderers = orderersOf(status), away = orderers.filter(o => !o.reachable).length;
 	const named = id => nameOf(id) ? [nameOf(id), `(${short(id)})`] : [short(id) || NONE, ""];
-	const isAre = away === 1 ? "is" : "are";
-	if (orderers.length > 1) return figure("Leader", ...named(status.leader ?? ""), away ? `${away} of ${orderers.length} ${isAre} down` : `of ${orderers.length} orderers`);
+	if (orderers.length > 1) return figure("Leader", ...named(status.leader ?? ""), away ? `${away} of ${orderers.length} unreachable` : `of ${orderers.length} orderers`);
 	const isSilent = members.some(m => m.peer_id === status.orderer && isAway(m));
-	return figure("Orderer", ...named(status.orderer), status.orderer === status.peer_id ? "this peer" : isSilent ? "is down" : "makes the blocks");
+	return figure("Orderer", ...named(status.orderer), status.orderer === status.peer_id ? "this peer" : isSilent ? "is unreachable" : "makes the blocks");
 }
 
 /** How this peer spreads blocks. */
@@ -91,14 +90,16 @@ function roundText({ round, last_change: c }, label) {
 }
 
 /** The text of a trouble. */
-function textOf({ text, away, idle, equivocation: e }, label) {
+function textOf({ text, away, isMinority, idle, equivocation: e }, label) {
 	if (e) return `Orderer ${label(e.orderer)} has equivocated: it voted for two blocks at height ${count(e.height)}. Its key is stolen or used by two peers, or its home is an old copy. The chain continues.`;
 	if (idle) return idle.map(o => `Orderer ${label(o.peer_id)} has not voted for the last ${things(o.missed_votes, "block")}.`).join(" ");
+	if (isMinority) return `This peer may be cut off from the network. ${absent(away, label)}`;
 	return text ?? absent(away, label);
 }
 
 function absent(away, label) {
-	const names = away.slice(0, 5).map(m => label(m.peer_id) + (m.silent ? ` for ${seconds(m.silent / 1e6)}` : ""));
+	const sorted = away.toSorted((a, b) => byName.compare(label(a.peer_id), label(b.peer_id)));
+	const names = sorted.slice(0, 5).map(m => label(m.peer_id) + (m.silent ? ` for ${seconds(m.silent / 1e6)}` : ""));
 	const more = away.length > names.length ? `, and ${count(away.length - names.length)} more` : "";
 	return `${things(away.length, "peer is", "peers are")} unreachable: ${names.join(", ")}${more}.`;
 }

@@ -1,28 +1,34 @@
 // The members of the network, those first of whom nothing is heard, and why one is judged as it is.
 
 import { attribute, byId, keep, make, write, writeWords } from "./dom.js";
-import { NONE, clock, count, duration, moment, seconds, things } from "./format.js";
-import { roleOf } from "./model.js";
+import { NONE, byName, clock, count, duration, moment, seconds, things } from "./format.js";
+import { isAway, roleOf } from "./model.js";
 import { Pages } from "./pages.js";
 
 const ROWS = 15;
-const byName = new Intl.Collator("en", { numeric: true });
 
 /** What the states mean. Whatever else there may be stands as it is. */
-const STATES = { alive: "live", suspect: "suspect", dead: "down", left: "has left", tentative: "tentative", asked: "being asked" };
+const STATES = { alive: "live", suspect: "suspect", dead: "unreachable", left: "has left", tentative: "tentative", asked: "being asked" };
 const ORDER = ["dead", "suspect", "asked", "tentative", "alive", "left"];
 
 const ms = nanoseconds => nanoseconds / 1e6;
 const ahead = m => m.clock_ahead ? `${duration(Math.abs(ms(m.clock_ahead)))} ${m.clock_ahead > 0 ? "ahead" : "behind"}` : m.neighbour || m.self ? "agrees" : NONE;
 
+/** How far a member is behind. One beyond a partition may just as well be ahead. */
+function behind(m, model, now) {
+	if (isAway(m)) return "unknown";
+	const blocks = model.behind(m, now);
+	return blocks ? things(blocks, "block") : NONE;
+}
+
 /** Told are those that the node tells of members now, and that no recording has. */
 const COLUMNS = [
 	{ name: "Peer", value: () => 0 },
 	{ name: "State", value: m => ORDER.indexOf(m.state), cell: m => (STATES[m.state] ?? m.state) + (m.silent ? ` for ${seconds(ms(m.silent))}` : "") },
-	{ name: "Height", number: true, spare: true, value: (m, model) => -model.heightOf(m), cell: (m, model) => count(model.heightOf(m)) },
-	{ name: "Behind", number: true, value: (m, model, now) => -model.behind(m, now), cell: (m, model, now) => model.behind(m, now) ? things(model.behind(m, now), "block") : NONE },
+	{ name: "Height", number: true, spare: true, value: (m, model) => -model.heightOf(m), cell: (m, model) => (isAway(m) ? "≥ " : "") + count(model.heightOf(m)) },
+	{ name: "Behind", number: true, value: (m, model, now) => -model.behind(m, now), cell: behind },
 	{ name: "Round trip", told: true, number: true, spare: true, value: m => m.round_trip || Infinity, cell: m => m.round_trip ? duration(ms(m.round_trip)) : NONE },
-	{ name: "Passed on", number: true, title: "How often a peer had a block from this one first, since this page was opened", value: (m, model) => -model.gave(m.peer_id), cell: (m, model) => things(model.gave(m.peer_id), "time") },
+	{ name: "Passed on", number: true, title: "How often a peer had a block from this one first, since this page was opened", value: (m, model) => -model.gave(m.peer_id), cell: (m, model) => count(model.gave(m.peer_id)) },
 	{ name: "Clock", told: true, wide: true, value: m => -Math.abs(m.clock_ahead), cell: ahead },
 	{ name: "Software", told: true, wide: true, value: m => m.software, cell: m => m.software || NONE },
 ];

@@ -139,6 +139,14 @@ test("what is wrong", () => {
 	assert.equal(model.troubles().length, 2, "one member's word is not enough to say that this peer is behind");
 });
 
+test("the smaller side of a partition", () => {
+	const model = network(7, 3);
+	for (const [reached, isMinority] of [[2, true], [5, false]]) {
+		model.setMembers(members(7, 3).map((m, i) => ({ ...m, self: i === 0, state: i < reached ? "alive" : "dead" })));
+		assert.equal(model.troubles()[0].isMinority, isMinority);
+	}
+});
+
 test("tree", () => {
 	const a = (peer, from, ms) => ({ peer, from, ms });
 	const rows = list => tree(list).map(r => [r.arrival.peer, r.parent]);

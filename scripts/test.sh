@@ -93,6 +93,7 @@ note_missing() {
 		skip 'the tests that need Python with the package cryptography'
 
 	unshare --mount true 2>/dev/null || skip 'the tests that need root, and mount file systems in namespaces of their own'
+	{ [[ -c /dev/net/tun ]] && unshare --net ip link; } >/dev/null 2>&1 || skip 'the tests that need root, /dev/net/tun and the program ip'
 }
 
 # Builds the programs once for the tests of all packages. Like scripts/demo.sh it sets no build

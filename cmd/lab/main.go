@@ -11,6 +11,7 @@
 //	adversary.go    lab adversary: hostile peers in a testnet of real processes
 //	experiments.go  lab reconcile and lab forward: two self-contained simulations
 //	throughput.go   lab bench --throughput: the transactions per second of real peers, beside CometBFT
+//	benchlinks.go   lab bench links: real processes over delayed links, beside CometBFT
 //	latency.go      lab latency: the time of a single write at real peers, beside etcd
 //	main.go         lab list; lab bench, whose comparisons are in package bench
 //
@@ -58,7 +59,7 @@ machine.`,
   lab sweep --peers 10 --bandwidth 100mbit --latency 20ms --plot capacity.png
   lab adversary`,
 	}, runCommand(worlds, p), listCommand(), sweepCommand(worlds), surveyCommand(),
-		benchCommand(), latencyCommand(p), adversaryCommand(p), reconcileCommand(), forwardCommand())
+		benchCommand(p), latencyCommand(p), adversaryCommand(p), reconcileCommand(), forwardCommand())
 }
 
 func listCommand() *cobra.Command {
@@ -118,7 +119,7 @@ func listColumns(width int) []report.Column[listedScenario] {
 	}
 }
 
-func benchCommand() *cobra.Command {
+func benchCommand(p *processRunner) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
 		Short: "Repeat the benchmarks, and compare them with the committed results",
@@ -166,6 +167,7 @@ executes less than 1.5 times as many transactions.`,
 	cmd.Flags().Var(cli.Count(&o.Jobs, 1, 99), "jobs", "number of seeds that run at once")
 	var t throughputFlags
 	t.add(cmd.Flags())
+	cmd.AddCommand(benchLinksCommand(p))
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if err := t.check(cmd.Flags()); err != nil {
 			return err

@@ -25,11 +25,11 @@ func lab(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot(nil, &processRunner{})); count != 10 {
-		t.Errorf("%d commands: want the 10 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot(nil, &processRunner{})); count != 11 {
+		t.Errorf("%d commands: want the 11 that there are", count)
 	}
 	clitest.ForEachCommand(newRoot(nil, &processRunner{}), func(words []string, c *cobra.Command) {
-		if has := c.Flags().Lookup("output") != nil; has == (words[0] == "bench") {
+		if has := c.Flags().Lookup("output") != nil; has == (c.Name() == "bench") {
 			t.Errorf("lab %s: flag -o is there: %v", words[0], has)
 		}
 	})

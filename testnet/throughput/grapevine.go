@@ -14,6 +14,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/lab/cometbft"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/local"
 	"grapevine/testnet/traffic"
@@ -85,7 +86,7 @@ func measureGrapevine(ctx context.Context, o Options, program, dir string, notes
 	defer stop()
 	load.Expiry = sender.Follow(following, status)
 	if cfg.App != "" {
-		load.Shape = keyValue
+		load.Shape = cometbft.KeyValue
 		return measure(ctx, load, pids, notes, stores.settle)
 	}
 	row, err = measure(ctx, load, pids, notes, func(ctx context.Context, _ int) (int, time.Time, error) {

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/internal/client/apicall"
+	"grapevine/internal/lab/cometbft"
 	"grapevine/testnet/traffic"
 )
 
@@ -110,22 +111,10 @@ func broadcast(txs []*block.Tx) []byte {
 			batch = append(batch, ',')
 		}
 		batch = fmt.Appendf(batch, `{"jsonrpc":"2.0","id":%d,"method":"broadcast_tx_sync","params":{"tx":"`, i)
-		batch = base64.StdEncoding.AppendEncode(batch, keyValue(t.Payload))
+		batch = base64.StdEncoding.AppendEncode(batch, cometbft.KeyValue(t.Payload))
 		batch = append(batch, `"}}`...)
 	}
 	return append(batch, ']')
-}
-
-// keyValue returns a transaction of kvstore, "KEY=VALUE", with the size of a random payload. Its letters are made from
-// the payload's bytes.
-func keyValue(payload []byte) []byte {
-	const maxKey = 32 // bytes, enough for keys that differ
-	tx := make([]byte, len(payload))
-	for i, b := range payload {
-		tx[i] = 'A' + b%32 // none is "=" or ":"
-	}
-	tx[min(maxKey, len(tx)/2)] = '='
-	return tx
 }
 
 // blockchain is the response to the request blockchain: the headers of at most 20 blocks.

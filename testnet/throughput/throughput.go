@@ -7,7 +7,6 @@
 //	throughput.go  the measurement, and its table
 //	grapevine.go   the network of Grapevine peers
 //	pairs.go       BFT beside Raft, or secured beside plain, instead of CometBFT
-//	usage.go       the processor time of the nodes, and of other programs
 //	comet.go       starts the validators of CometBFT
 //	kvstore.go     both systems with kvstore behind a socket
 //	rpc.go         submits transactions to validators, and reads their blocks
@@ -27,6 +26,7 @@ import (
 	"time"
 
 	"grapevine/internal/lab/cometbft"
+	"grapevine/internal/lab/cputime"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"
@@ -127,7 +127,7 @@ type settler func(ctx context.Context, accepted int) (committed int, at time.Tim
 
 // measure submits a load, and waits until it is committed. The processes are those of the network's nodes.
 func measure(ctx context.Context, load traffic.Load, pids []int, notes io.Writer, settle settler) (Row, error) {
-	before := usageNow(pids)
+	before := cputime.Now(pids)
 	res, err := load.Run(ctx)
 	if err != nil {
 		return Row{}, err
@@ -149,8 +149,8 @@ func measure(ctx context.Context, load traffic.Load, pids []int, notes io.Writer
 	if committed < res.Accepted {
 		fmt.Fprintf(notes, "   %d of %d accepted transactions were never committed\n", res.Accepted-committed, res.Accepted)
 	}
-	used := usageNow(pids).since(before)
-	if share := used.others(); share > disturbance {
+	used := cputime.Now(pids).Since(before)
+	if share := used.Others(); share > disturbance {
 		fmt.Fprintf(notes, "   other programs used %.0f %% of the processors: repeat the measurement when they are idle\n", 100*share)
 	}
 	row := Row{
@@ -158,7 +158,7 @@ func measure(ctx context.Context, load traffic.Load, pids []int, notes io.Writer
 		Committed: committed,
 		Took:      time.Duration(res.Seconds*float64(time.Second)) + at.Sub(answered),
 		P95:       time.Duration(res.P95 * float64(time.Millisecond)),
-		Processor: used.nodes,
+		Processor: used.Nodes,
 	}
 	if row.Rate() > saturated*load.Rate {
 		fmt.Fprintln(notes, "   this network has committed nearly all that it was offered: it may commit more at a higher rate")

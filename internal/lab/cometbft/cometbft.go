@@ -64,11 +64,17 @@ func build(ctx context.Context, dir, source, version string, edits ...string) (s
 
 // initModule makes a directory a Go module, and runs the go command there with each list of arguments.
 func initModule(ctx context.Context, dir string, commands ...[]string) error {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for _, args := range append([][]string{{"mod", "init", "cometbft.local"}}, commands...) {
 		cmd := exec.CommandContext(ctx, "go", args...)
 		cmd.Dir = dir
+		cmd.Env = append(cmd.Environ(), "GOTMPDIR="+dir) // an interrupted build leaves its files, which the caller then removes
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
 		}
@@ -84,4 +90,16 @@ func Environ() (env []string) {
 		}
 	}
 	return env
+}
+
+// KeyValue returns a transaction of kvstore, "KEY=VALUE", with the size of a random payload. Its letters are made from
+// the payload's bytes.
+func KeyValue(payload []byte) []byte {
+	const maxKey = 32 // bytes, enough for keys that differ
+	tx := make([]byte, len(payload))
+	for i, b := range payload {
+		tx[i] = 'A' + b%32 // none is "=" or ":"
+	}
+	tx[min(maxKey, len(tx)/2)] = '='
+	return tx
 }

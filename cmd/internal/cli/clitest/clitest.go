@@ -126,19 +126,21 @@ func (r Result) Want(t *testing.T, code int, texts ...string) Result {
 	return r
 }
 
-// ForEachCommand calls visit for each command without subcommands, except deprecated commands and those that cobra
+// ForEachCommand calls visit for each command that is more than a group, except deprecated commands and those that cobra
 // adds. Words are the names from the root's subcommand to the command, such as "tx", "submit".
 func ForEachCommand(root *cobra.Command, visit func(words []string, c *cobra.Command)) {
-	visitLeaves(root, nil, visit)
+	visitCommands(root, nil, visit)
 }
 
-func visitLeaves(c *cobra.Command, words []string, visit func(words []string, c *cobra.Command)) {
-	if !c.HasAvailableSubCommands() && c.Runnable() {
+func visitCommands(c *cobra.Command, words []string, visit func(words []string, c *cobra.Command)) {
+	hasOwnFlags := c.HasParent() && c.LocalNonPersistentFlags().HasFlags()
+	isGroup := c.HasAvailableSubCommands() && !hasOwnFlags
+	if !isGroup && c.Runnable() {
 		visit(words, c)
 	}
 	for _, child := range c.Commands() {
 		if child.Name() != "help" && child.Name() != "completion" && child.Deprecated == "" {
-			visitLeaves(child, append(slices.Clip(words), child.Name()), visit)
+			visitCommands(child, append(slices.Clip(words), child.Name()), visit)
 		}
 	}
 }

@@ -1,4 +1,7 @@
-package throughput
+// Package cputime measures the processor time of a benchmark's nodes, and of other programs.
+//
+// This package is for contributors.
+package cputime
 
 import (
 	"fmt"
@@ -9,33 +12,34 @@ import (
 	"time"
 )
 
-// usage is the processor time that was used until a moment, or between two moments. All times are 0 on systems without /proc.
-type usage struct {
-	at    time.Duration // the moment, or the time between the moments
-	nodes time.Duration // by the network's nodes
-	self  time.Duration // by this process, which makes the load
+// Usage is the processor time that was used until a moment, or between two moments. All times are 0 on systems without /proc.
+type Usage struct {
+	At    time.Duration // the moment, or the time between the moments
+	Nodes time.Duration // by the network's nodes
+	Self  time.Duration // by this process, which makes the load
 	all   time.Duration // by all processes
 }
 
-// start is the moment from which usage.at counts.
+// start is the moment from which Usage.At counts.
 var start = time.Now()
 
-// usageNow returns the processor time used until now. The nodes have the given process IDs.
-func usageNow(pids []int) usage {
-	u := usage{at: time.Since(start), nodes: processorTime(pids), self: processorTime([]int{os.Getpid()})}
+// Now returns the processor time used until now. The nodes have the given process IDs.
+func Now(pids []int) Usage {
+	u := Usage{At: time.Since(start), Nodes: processorTime(pids), Self: processorTime([]int{os.Getpid()})}
 	if stat, err := os.ReadFile("/proc/stat"); err == nil {
 		u.all = allFromStat(string(stat))
 	}
 	return u
 }
 
-func (u usage) since(before usage) usage {
-	return usage{u.at - before.at, u.nodes - before.nodes, u.self - before.self, u.all - before.all}
+// Since returns the time used after an earlier moment.
+func (u Usage) Since(before Usage) Usage {
+	return Usage{u.At - before.At, u.Nodes - before.Nodes, u.Self - before.Self, u.all - before.all}
 }
 
-// others returns the share of the processors that other programs used.
-func (u usage) others() float64 {
-	return max(0, float64(u.all-u.nodes-u.self)/float64(u.at)/float64(runtime.NumCPU()))
+// Others returns the share of the processors that other programs used.
+func (u Usage) Others() float64 {
+	return max(0, float64(u.all-u.Nodes-u.Self)/float64(u.At)/float64(runtime.NumCPU()))
 }
 
 // hundredths returns the sum of times that Linux gives in hundredths of a second.

@@ -1,0 +1,198 @@
+// Package linkbench measures latency against load with real processes over emulated links: Grapevine's peers, and CometBFT's nodes.
+//
+//	linkbench.go  a new network for each load
+//	grapevine.go  starts peers
+//	comet.go      starts the nodes of CometBFT, and has their settings
+//	load.go       offers one load, and measures it
+//	result.go     the curves, as JSON and as a table
+//
+// This package is for contributors.
+package linkbench
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/lab/cometbft"
+	"grapevine/internal/lab/tunnet"
+)
+
+// Config describes a benchmark.
+type Config struct {
+	Network  tunnet.Config
+	Orderers int // the first hosts order or validate
+	Origins  int // the last hosts have clients
+	TxSize   int
+	Loads    []int64       // bits of payloads a second, in ascending order
+	Duration time.Duration // of the measured part of each load
+	Within   time.Duration // the p99 up to which a load is carried
+	// EndsEarly omits a system's loads after the first that overloads it.
+	EndsEarly bool
+
+	Dir      string        // gets a subdirectory for each network, which stays after a failure
+	Patience time.Duration // how long a network may take to start, and to commit the rest of a load
+}
+
+// System is a program that commits payloads: Grapevine or Comet.
+type System interface {
+	// describe returns a curve without points.
+	describe(ctx context.Context) (*Curve, error)
+	// start starts a node on each host, and returns their clients.
+	start(ctx context.Context, c *cluster) ([]committer, error)
+}
+
+// committer submits a payload to one node, and returns when that node has committed it.
+type committer func(ctx context.Context, payload []byte) error
+
+// Run measures each system under each load, and writes a line for each to notes. With an error it returns the points before it. When it
+// returns, all processes that it started have ended.
+func Run(ctx context.Context, cfg Config, systems []System, notes io.Writer) (*Result, error) {
+	result := newResult(cfg)
+	for _, system := range systems {
+		curve, err := system.describe(ctx)
+		if err != nil {
+			return result, err
+		}
+		result.Curves = append(result.Curves, curve)
+
+		for _, load := range cfg.Loads {
+			name := fmt.Sprintf("%s at %s", curve.Protocol, megabits(float64(load)))
+			point, err := runLoad(ctx, cfg, system, load)
+			if err != nil {
+				return result, fmt.Errorf("%s: %w", name, err)
+			}
+			curve.add(point)
+			fmt.Fprintf(notes, "%s: p99 %s\n", name, seconds(point.P99))
+			if cfg.EndsEarly && point.isOverloaded(cfg.Within) {
+				break
+			}
+		}
+	}
+	return result, nil
+}
+
+// runLoad measures one load in a new network, so that it inherits no backlog.
+func runLoad(ctx context.Context, cfg Config, system System, load int64) (_ Point, err error) {
+	c := &cluster{cfg: cfg}
+	if c.dir, err = os.MkdirTemp(cfg.Dir, "network-"); err != nil {
+		return Point{}, err
+	}
+	defer func() {
+		if err == nil || ctx.Err() != nil {
+			os.RemoveAll(c.dir)
+		}
+	}()
+
+	if c.Network, err = tunnet.Open(cfg.Network); err != nil {
+		return Point{}, err
+	}
+	defer c.Close()
+	return c.run(ctx, system, load)
+}
+
+// cluster is the nodes of one network.
+type cluster struct {
+	*tunnet.Network
+	cfg Config
+	dir string
+
+	pids      []int
+	processes sync.WaitGroup
+	end       context.CancelCauseFunc // kills all nodes, and ends the run
+}
+
+func (c *cluster) run(ctx context.Context, system System, load int64) (Point, error) {
+	ctx, c.end = context.WithCancelCause(ctx)
+	defer c.processes.Wait()
+	defer c.end(nil)
+
+	clients, err := system.start(ctx, c)
+	if err != nil {
+		return Point{}, err
+	}
+	if err := c.awaitCommits(ctx, clients); err != nil {
+		return Point{}, err
+	}
+	point := c.measure(ctx, clients[len(clients)-c.cfg.Origins:], load)
+	return point, context.Cause(ctx)
+}
+
+// awaitCommits waits until a payload has been committed through each node.
+func (c *cluster) awaitCommits(ctx context.Context, clients []committer) error {
+	const retryAfter = 200 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Patience)
+	defer cancel()
+
+	for i, commit := range clients {
+		for {
+			err := commit(ctx, newPayload(c.cfg.TxSize))
+			if err == nil {
+				break
+			}
+			if apicall.Sleep(ctx, retryAfter) != nil {
+				return fmt.Errorf("%w: node %d has committed nothing: %v", context.Cause(ctx), i, err)
+			}
+		}
+	}
+	return nil
+}
+
+// home returns a node's directory, by the name that CometBFT gives it.
+func (c *cluster) home(node int) string { return filepath.Join(c.dir, fmt.Sprint("node", node)) }
+
+// coresPerNode is each node's share of the processors, as in a testnet.
+func (c *cluster) coresPerNode() int { return max(1, runtime.GOMAXPROCS(0)/len(c.Hosts)) }
+
+// startNode starts a program on a host. The run fails if it ends before ctx does.
+func (c *cluster) startNode(ctx context.Context, node int, program string, args ...string) error {
+	log, err := os.Create(c.home(node) + ".log")
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+
+	cmd := command(ctx, program, args...)
+	cmd.Env = append(cmd.Env, fmt.Sprint("GOMAXPROCS=", c.coresPerNode()))
+	cmd.Stdout = log
+	cmd.Stderr = log
+	if err := c.Hosts[node].Start(cmd); err != nil {
+		return fmt.Errorf("starting %s: %w", program, err)
+	}
+
+	c.pids = append(c.pids, cmd.Process.Pid)
+	c.processes.Go(func() {
+		cmd.Wait()
+		c.end(fmt.Errorf("node %d has ended with %v, see %s", node, cmd.ProcessState, log.Name()))
+	})
+	return nil
+}
+
+// command returns a command without the environment variables that would override either system's settings.
+func command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = slices.DeleteFunc(cometbft.Environ(), func(v string) bool { return strings.HasPrefix(v, "GRAPEVINE_") })
+	return cmd
+}
+
+// output runs a program in a directory, and returns its standard output.
+func output(ctx context.Context, dir, program string, args ...string) (string, error) {
+	var complaints strings.Builder
+	cmd := command(ctx, program, args...)
+	cmd.Dir = dir
+	cmd.Stderr = &complaints
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w\n%s", program, strings.Join(args, " "), err, strings.TrimSpace(complaints.String()))
+	}
+	return strings.TrimSpace(string(out)), nil
+}

@@ -59,8 +59,8 @@ func TestBenchLinksCleansUpAfterAnInterrupt(t *testing.T) {
 
 // countProcesses returns the number of processes whose arguments contain a text.
 func countProcesses(text string) (count int) {
-	for _, file := range testkit.Must(filepath.Glob("/proc/[0-9]*/cmdline")) {
-		if args, err := os.ReadFile(file); err == nil && strings.Contains(string(args), text) {
+	for _, process := range testkit.Must(os.ReadDir("/proc")) {
+		if args, err := os.ReadFile(filepath.Join("/proc", process.Name(), "cmdline")); err == nil && strings.Contains(string(args), text) {
 			count++
 		}
 	}

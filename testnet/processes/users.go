@@ -34,12 +34,20 @@ func (w *world) users(ctx context.Context) error {
 	load.Sender, load.Genesis, load.Expiry = schedule.Clients(w.plan, sender, &w.txs), w.net.GenesisID, sender.Follow(ctx, status)
 	res, err := load.Run(ctx)
 	if err == nil {
-		err = res.Err()
+		err = w.checkLoad(res)
 	}
 	if err != nil {
 		return fmt.Errorf("submitting %v transactions a second: %w", w.plan.Load.TxRate, err)
 	}
 	return nil
+}
+
+// checkLoad returns an error if a load's result makes the run meaningless. On links, refusals are a figure, as in the simulators.
+func (w *world) checkLoad(res traffic.Result) error {
+	if w.links != nil && res.Failed == 0 {
+		return nil
+	}
+	return res.Err()
 }
 
 // watchLedgers records when each block becomes durable at each peer, until stop is called. A peer streams a block only when it is durable.

@@ -122,8 +122,8 @@ Usage: scripts/soak.sh --long
   --watch       instead of a load: what does it take to see how blocks spread? A stream of arrivals is read at each
                 of 20 peers. Under 100 transactions a second, are all on it within 1 s? Under 1 MiB a second, is that
                 2 % of the bytes at most? And of 1,000 simulated peers, are 99 % of the arrivals known within 2 s?
-  --shaped      instead of a testnet: the latency of seven real peers on links of 5 Mbit/s and
-                50 ms, under heavy loads, by lab bench links. It takes root
+  --shaped      instead of a testnet: the latency of seven real peers on emulated links of
+                20 Mbit/s, under heavy loads. Is nothing refused, reordered or lost?
   --state GB    instead of a testnet: four orderers take a snapshot of GB gigabytes under a light
                 load, and a fifth peer joins over a link of MBIT Mbit/s (default 200). What does
                 that cost in memory, time and leaders? It takes root, and five times GB in TMPDIR
@@ -326,11 +326,8 @@ follower() {
 }
 
 shaped() {
-	command -v ip >/dev/null && unshare --net true || die '--shaped needs root, and the programs unshare and ip'
-	go build -o bin/ ./cmd/peer ./cmd/lab || exit
-	local bench=(bin/lab bench links --protocol grapevine --bandwidth 5mbit --congestion reno) # two cores can fill seven such links
-	"${bench[@]}" --loads 50% || exit
-	exec "${bench[@]}" --loads 25% --origins 1
+	go build -o bin/ ./cmd/peer || exit
+	exec go test -count=1 -v -run '^TestSoakShapedLinks$' ./testnet/processes -shaped.peer "$PWD/bin/peer"
 }
 
 state() {

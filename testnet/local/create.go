@@ -27,7 +27,7 @@ import (
 
 // create makes a new network with its home directories, and saves it.
 func create(cfg Config) (_ *Network, err error) {
-	if err := noHomes(cfg.Dir, "give another --dir"); err != nil {
+	if err := prepareDir(cfg.Dir); err != nil {
 		return nil, err
 	}
 	var ofApp *appgenesis.File
@@ -93,6 +93,20 @@ func create(cfg Config) (_ *Network, err error) {
 		return nil, err
 	}
 	return n, n.save()
+}
+
+// prepareDir checks that a directory has no homes, and deletes the links of an earlier testnet, which would apply to none of the new
+// peers. Releases before 0.7.0 leave them behind when they remove a testnet.
+func prepareDir(dir string) error {
+	if err := noHomes(dir, "give another --dir"); err != nil {
+		return err
+	}
+
+	links := emulation.Dir(dir)
+	if _, err := links.Read(); err != nil {
+		return nil // without a table, a file of that name may be the user's
+	}
+	return links.Remove()
 }
 
 // newGenesis returns the genesis of a new network.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -42,10 +41,10 @@ func Find(home, id string, listen []string) (*Endpoint, error) {
 	}
 
 	dir := Dir(filepath.Join(home, ".."))
-	t, err := dir.Read()
-	if errors.Is(err, ErrNoLinks) {
-		return nil, nil
+	if _, err := os.Stat(dir.path(tableFile)); err != nil {
+		return nil, nil // an ordinary peer needs no access to anything beside its home
 	}
+	t, err := dir.Read()
 	if err != nil {
 		return nil, err
 	}

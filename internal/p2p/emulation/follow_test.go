@@ -128,3 +128,15 @@ func TestOnlyATestnetsOwnPeersFindALink(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnrelatedFileBesideItsHomeStopsNoPeer(t *testing.T) {
+	parent := t.TempDir()
+	if err := os.WriteFile(filepath.Join(parent, Subdir), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	e, err := Find(filepath.Join(parent, "home"), "1", []string{"/ip4/127.0.0.1/udp/9701/quic-v1"})
+	if e != nil || err != nil {
+		t.Errorf("got %v, %v: want no link and no error", e, err)
+	}
+}

@@ -121,9 +121,32 @@ func (n *network) changeLinks(cmd *cobra.Command, out *cli.Output, edit func(*em
 	if err != nil {
 		return err
 	}
+	if err := n.checkOnLinks(cmd.Context()); err != nil {
+		return err
+	}
 
 	links := newLinksView(t)
 	return out.Print(cmd, links, links.print)
+}
+
+// checkOnLinks returns an error if a peer serves its API without using its link, as those of releases before 0.7.0 do.
+func (n *network) checkOnLinks(ctx context.Context) error {
+	isOnLink := func(i int) bool {
+		_, isRunning := emulation.Dir(n.dir).State(i)
+		return isRunning
+	}
+
+	for _, i := range slices.DeleteFunc(n.All(), isOnLink) {
+		_, answer, err := n.status(ctx, i)
+		if err != nil {
+			return err
+		}
+		if answer != nil && !isOnLink(i) { // it may have started meanwhile
+			return cli.Refused(fmt.Errorf("peer %d runs without its link, so the change takes effect only after a restart: "+
+				"peer testnet down --dir %[2]s && peer testnet up --dir %[2]s", i, cli.ShellQuoted(n.dir)))
+		}
+	}
+	return nil
 }
 
 // linksView is the output about a testnet's links.

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/p2p/emulation"
 	"grapevine/internal/test/testkit"
 )
 
@@ -83,4 +84,18 @@ func TestLinksAndTheChainSurviveRestarts(t *testing.T) {
 	n.prints(t, "down --remove")
 	n.prints(t, "up -n 1"+timeout)
 	n.do(t, "heal").Want(t, cli.ExitRefused, "no emulated links")
+}
+
+// Such peers run a release before 0.7.0, for example.
+func TestCutFailsIfAPeerIgnoresItsLink(t *testing.T) {
+	testkit.Slow(t)
+	n := newTestnet(t, 2)
+	opened := testkit.Must(openNetwork(n.dir))
+	defer opened.close()
+	describe := func(i int) (id, listen string) { return opened.Peers[i].ID, opened.Peers[i].Listen[0] }
+	if err := emulation.Dir(n.dir).Create(2, describe); err != nil {
+		t.Fatal(err)
+	}
+
+	n.do(t, "cut", "1").Want(t, cli.ExitRefused, "runs without its link", "peer testnet down")
 }

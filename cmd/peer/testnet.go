@@ -354,6 +354,10 @@ func testnetStart() *cobra.Command {
 
 // findTestnetPeer is network.peer for the testnet in a directory.
 func findTestnetPeer(ctx context.Context, dir, arg string) (int, error) {
+	if _, isNumbered := peerNumber(arg); !isNumbered && arg != leaderName {
+		return 0, malformedPeer(arg) // wrong usage is reported even without a testnet
+	}
+
 	n, err := openNetwork(dir)
 	if err != nil {
 		return 0, err
@@ -370,10 +374,14 @@ func (n *network) peer(ctx context.Context, arg string) (int, error) {
 
 	i, isNumbered := peerNumber(arg)
 	if !isNumbered {
-		return 0, cli.Usagef("peer %q: want the number of a peer, from 0, a name such as peer-0, or leader", arg)
+		return 0, malformedPeer(arg)
 	}
 	_, err := n.Peer(i)
 	return i, testnetError(err)
+}
+
+func malformedPeer(arg string) error {
+	return cli.Usagef("peer %q: want the number of a peer, from 0, a name such as peer-0, or leader", arg)
 }
 
 // leaderName names the orderer that makes the blocks.

@@ -35,7 +35,13 @@ summarizes each second: the heights, and how long the blocks took to the peers.`
 
 // watcher returns a watcher of the peers' logs: see logwatch.New.
 func (n *network) watcher(cmd *cobra.Command, all, fromStart bool) (*logwatch.Watcher, error) {
-	return logwatch.New(n.dir, n.Network, logwatch.Config{Out: cmd.OutOrStdout(), Paint: cli.Paint(os.Stdout), Width: cli.Width(os.Stdout), All: all, FromStart: fromStart})
+	return logwatch.New(n.dir, n.Network, logwatch.Config{
+		Out:       cmd.OutOrStdout(),
+		Paint:     cli.Paint(os.Stdout),
+		Width:     cli.Width(os.Stdout),
+		All:       all,
+		FromStart: fromStart,
+	})
 }
 
 // watchDuring prints the peers' logs while do runs. It returns when it has printed all lines that were written before the

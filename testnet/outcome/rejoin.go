@@ -149,7 +149,7 @@ func (o *Outcome) rejoin(s *stay, first []time.Duration) Rejoin {
 	return r
 }
 
-// writeRejoins writes a line for each Rejoin. Only Grapevine has both a chain and transactions, so the lines name no protocol.
+// writeRejoins writes a line for each Rejoin. The lines name no protocol, since only Grapevine's rows have rejoins.
 func writeRejoins(b *strings.Builder, rows []Row) {
 	for _, row := range rows {
 		for _, r := range row.Rejoins {

@@ -100,7 +100,9 @@ type WithLinks struct {
 }
 
 // Run is the function Run with links.
-func (l WithLinks) Run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol string, progress func(float64)) (*outcome.Outcome, error) {
+func (l WithLinks) Run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol string,
+	progress func(float64),
+) (*outcome.Outcome, error) {
 	return run(ctx, cfg, plan, protocol, progress, &l)
 }
 
@@ -108,7 +110,9 @@ func (l WithLinks) Run(ctx context.Context, cfg local.Config, plan *scenario.Pla
 func (WithLinks) Check(plan *scenario.Plan) error { return check(plan, true) }
 
 // run plays a plan, on plain loopback if with is nil.
-func run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol string, progress func(float64), with *WithLinks) (_ *outcome.Outcome, err error) {
+func run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol string,
+	progress func(float64), with *WithLinks,
+) (_ *outcome.Outcome, err error) {
 	if err := check(plan, with != nil); err != nil {
 		return nil, err
 	}

@@ -205,7 +205,8 @@ func (h *Host) Start(cmd *exec.Cmd) error {
 	return h.do(cmd.Start)
 }
 
-// Dial connects from the host. The address must have an IP address, since other threads would resolve and dial a name.
+// Dial connects from the host's namespace. It needs a literal IP address: Go would resolve and dial a host name on other threads,
+// which are outside the namespace.
 func (h *Host) Dial(ctx context.Context, network, addr string) (conn net.Conn, err error) {
 	err = h.do(func() (err error) {
 		conn, err = new(net.Dialer).DialContext(ctx, network, addr)

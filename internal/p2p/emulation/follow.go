@@ -29,8 +29,8 @@ type Endpoint struct {
 	peer    int
 }
 
-// Find returns the endpoint of the peer with a home, an ID and listen addresses. It returns nil unless the peer listens on loopback,
-// and the directory above its home is a testnet whose table has its ID.
+// Find returns a peer's emulated endpoint, or nil if it has none. A peer has one only if it listens on loopback, and the table of
+// links in its home's parent directory lists its peer ID.
 func Find(home, id string, listen []string) (*Endpoint, error) {
 	isOnLoopback := slices.ContainsFunc(listen, func(multiaddr string) bool {
 		_, ok := parseListen(multiaddr)

@@ -26,7 +26,7 @@ import (
 
 // Table has the links of a testnet.
 type Table struct {
-	Revision uint64    `json:"revision"` // counts the changes
+	Revision uint64    `json:"revision"` // incremented by each change of the table
 	Usual    link.Link `json:"usual"`    // the link of a peer without faults
 	Peers    []Peer    `json:"peers"`
 }

@@ -41,7 +41,7 @@ type Curve struct {
 	Protocol string            `json:"protocol"`
 	Version  string            `json:"version"`
 	Settings map[string]string `json:"settings"`
-	Carries  int64             `json:"carries_bits_per_s"` // the highest load up to which all are carried
+	Carries  int64             `json:"carries_bits_per_s"` // the last load before the first point that is not Carried
 	Points   []Point           `json:"points,omitempty"`
 }
 

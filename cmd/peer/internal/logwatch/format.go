@@ -44,7 +44,7 @@ var durationKeys = []string{
 	"after", "again", "again_in", "ahead", "interval", "latency", "latency_max", "latency_p50", "stall", "took",
 }
 
-// zeros are the JSON values that a line omits.
+// zeros are the empty JSON values. A displayed log line omits the attributes that have one.
 var zeros = []string{"0", `""`, "false", "null", "[]", "{}"}
 
 func (e *entry) isSevere() bool { return e.Level == "WARN" || e.Level == "ERROR" }

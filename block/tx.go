@@ -55,6 +55,8 @@ type Tx struct {
 	Signature Signature
 	raw       []byte
 	id        ID
+
+	predecessor ID // see Predecessor
 }
 
 // UnsignedBytes returns the content that the sender signs: all bytes before the signature.
@@ -77,6 +79,20 @@ func (f TxFields) WithSignature(s Signature) *Tx {
 
 // ID returns the SHA-256 of the canonical encoding.
 func (t *Tx) ID() ID { return t.id }
+
+// Predecessor returns the pending transaction of the same sender that has to be committed before this one, or zero.
+// Peers name it when they pass a transaction on. It is neither signed nor part of the encoding or of a block.
+func (t *Tx) Predecessor() ID { return t.predecessor }
+
+// WithPredecessor returns the transaction with another Predecessor. The result shares its bytes with t.
+func (t *Tx) WithPredecessor(id ID) *Tx {
+	if t.predecessor == id {
+		return t
+	}
+	c := *t
+	c.predecessor = id
+	return &c
+}
 
 // Bytes returns the canonical encoding, which must not be modified.
 func (t *Tx) Bytes() []byte { return t.raw }

@@ -31,7 +31,6 @@ import (
 // peerTable is what the loop and the goroutines that read from peers know of each neighbour.
 type peerTable struct {
 	*env
-	connected     perPeer[*wire.Hello] // set between PeerUp and PeerDown, of which the loop learns later
 	unadmitted    perPeer[*wire.Hello] // the Hellos of the neighbours that are not admitted
 	isNew         perPeer[bool]        // see awaitAdded
 	hasNeighbours atomic.Bool          // the loop has an admitted neighbour
@@ -109,7 +108,7 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	l.publisher.with(func(c *txroute.Core, now time.Time) {
 		c.PeerUp(now, p, hello.VersionHigh >= p2p.VersionRouting, delay)
 		if hello.VersionHigh >= p2p.VersionSlices {
-			c.SupportsSlices(now, p, delay)
+			c.SupportsSlices(now, p, delay, hello.VersionHigh < p2p.VersionPredecessors)
 		}
 	})
 	l.core.PeerUp(now, p, hello.Tip, hello.Base)

@@ -122,7 +122,7 @@ func (d *harness) listSlices(data []byte) (halves [2]*message.Slice) {
 	// The loop is busy, and learns of the neighbours only after the manifest has arrived.
 	d.driver.post(func(*loop, time.Time) { time.Sleep(time.Millisecond) }) // virtual
 	for _, id := range []wire.PeerID{"relay", "origin"} {
-		d.driver.PeerUp(id, wire.Hello{Base: 1, VersionHigh: p2p.VersionSlices})
+		d.driver.PeerUp(id, wire.Hello{Base: 1, VersionHigh: p2p.VersionPredecessors})
 	}
 	d.receive("origin", manifest)
 	return halves

@@ -101,7 +101,9 @@ func (p *Pool) settleAside(now time.Time, due []*entry, verdicts []Verdict) map[
 func (p *Pool) readmit(now time.Time, e *entry) {
 	e.isAside, e.removed, e.receivedAt = false, Verdict{}, now
 	p.table.insert(e, "")
-	if p.makeAvailable(e); e.local {
+	p.makeAvailable(e)
+	p.releaseSuccessors(now, e.tx.ID())
+	if e.local {
 		p.local.Pending += e.tx.Size()
 	}
 }

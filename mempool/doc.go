@@ -24,6 +24,7 @@
 //     incomplete data of the failed write. If the process ends before that, the next start either
 //     reads the transactions of the failed write, or drops them as a torn write. Both are consistent
 //     with the error that Submit has returned.
+//   - A neighbour's transaction becomes available only after the predecessor that it names (order.go).
 //   - One mutex guards the state. It is never held during I/O or calls to the ledger.
 //
 // # Fairness

@@ -13,6 +13,8 @@ type listKind uint8
 const (
 	arrivalList listKind = iota // txTable.arrival
 	senderList                  // sender.available
+	ownList                     // sender.own
+	listKinds
 )
 
 // links are the neighbours of an entry in a list; nil at the ends.
@@ -23,6 +25,9 @@ func (l *entryList) next(e *entry) *entry { return e.links[l.kind].next }
 
 // previous returns the entry before e, or nil.
 func (l *entryList) previous(e *entry) *entry { return e.links[l.kind].previous }
+
+// has reports whether an entry is in the list. It must be in no other list of this kind.
+func (l *entryList) has(e *entry) bool { return l.first == e || l.previous(e) != nil }
 
 // append adds an entry at the end.
 func (l *entryList) append(e *entry) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/dissemination/txorder"
 )
 
 // Match finds the transactions of a block in the pool. Its arguments are the block's key and packed list of short IDs. The
@@ -25,6 +26,9 @@ func (p *Pool) Match(key block.SipKey, shorts []byte) []*block.Tx {
 		a := &p.table.available[i]
 		l.match(key.Short(a.id), a.tx)
 	}
+	for t := range p.waiting.All() {
+		l.match(key.Short(t.ID()), t)
+	}
 	return l.found
 }
 
@@ -36,7 +40,7 @@ func (p *Pool) BySaltedHash(key block.SipKey, hashes []uint64, maxBytes int) []*
 }
 
 // BySaltedHashInTurns is like BySaltedHash, but the sources take turns, and the transactions of each are in order of arrival. So a sender's
-// transactions keep their order, and a flood does not push others to the end.
+// transactions keep their order, and a flood does not push others to the end. They name their predecessors.
 func (p *Pool) BySaltedHashInTurns(key block.SipKey, hashes []uint64, maxBytes int) []*block.Tx {
 	var txs []*block.Tx
 	for _, t := range p.inTurns(p.findSalted(key, hashes)) {
@@ -78,7 +82,7 @@ func (p *Pool) inTurns(txs []*block.Tx) (turns []turn) {
 	p.mu.Lock()
 	for _, t := range txs {
 		if e, ok := p.table.get(t.ID()); ok {
-			turns = append(turns, turn{tx: t, number: e.number, source: e.sender.source})
+			turns = append(turns, turn{tx: p.table.outgoing(e), number: e.number, source: e.sender.source})
 		}
 	}
 	p.mu.Unlock()
@@ -174,6 +178,7 @@ func (p *Pool) salted(key block.SipKey, latest int64, low, high uint64) (hashes 
 }
 
 // Unknown returns the salted hashes that belong neither to an available transaction nor to one of the last committed ones.
+// It returns those of transactions that wait for their predecessors only if there are no others.
 func (p *Pool) Unknown(key block.SipKey, hashes []uint64) (unknown []uint64) {
 	if len(hashes) == 0 {
 		return nil
@@ -189,12 +194,20 @@ func (p *Pool) Unknown(key block.SipKey, hashes []uint64) (unknown []uint64) {
 	for id := range p.recent.latest(maxSkew) {
 		l.match(key.Sum64(id), committed)
 	}
+	for t := range p.waiting.All() {
+		l.match(key.Sum64(t.ID()), t)
+	}
+
+	var waiting []uint64
 	for i, h := range hashes {
-		if l.found[i] == nil {
+		switch t := l.found[i]; {
+		case t == nil:
 			unknown = append(unknown, h)
+		case p.waiting.Has(t.ID()):
+			waiting = append(waiting, h)
 		}
 	}
-	return unknown
+	return txorder.ToRequest(unknown, waiting)
 }
 
 // maxSkew is the number of recently committed transactions that Unknown considers. A neighbour may still have them in its

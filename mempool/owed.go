@@ -43,7 +43,7 @@ func (p *Pool) Owe(now time.Time, from string, txs ...*block.Tx) {
 	defer p.mu.Unlock()
 	p.owed.named = slices.DeleteFunc(p.owed.named, func(o owedTx) bool { return o.to == from })
 	for _, t := range txs {
-		p.owed.named = append(p.owed.named, owedTx{tx: t.Clone(), since: now, to: from})
+		p.owed.named = append(p.owed.named, owedTx{tx: t.WithPredecessor(block.ID{}).Clone(), since: now, to: from})
 	}
 	p.updateOwed(now)
 	p.notify()

@@ -16,6 +16,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
+	"grapevine/internal/dissemination/txorder"
 	"grapevine/internal/files/homefile"
 )
 
@@ -27,6 +28,7 @@ func open(cfg Config, steps durable.Steps) (*Pool, error) {
 	p := &Pool{
 		cfg:     cfg,
 		table:   newTxTable(cfg),
+		waiting: txorder.New[Batch](cfg.MaxTxs, cfg.MaxBytes),
 		recent:  newIDSet(maxRecent),
 		wanted:  newIDSet(cfg.MaxWanted),
 		writers: writerWatch{dropped: newIDSet(maxDropped)},

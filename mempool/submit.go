@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/dissemination/txorder"
 )
 
 // undecided is the status of the zero verdict: the transaction has passed all checks so far.
@@ -46,8 +47,14 @@ func (p *Pool) OfferBatches(now time.Time, batches []Batch, check func([]*block.
 	for _, b := range batches {
 		txs = append(txs, b.Txs...)
 	}
-	verdicts := p.checkOffered(txs, check)
 
+	verdicts := p.offerAll(now, batches, p.checkOffered(txs, check))
+	p.releaseAfterOldBlocks(now, txs)
+	return verdicts
+}
+
+// offerAll decides the verdicts that are still open, and returns them by batch.
+func (p *Pool) offerAll(now time.Time, batches []Batch, verdicts []Verdict) [][]Verdict {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -112,11 +119,21 @@ func (p *Pool) offer(now time.Time, t *block.Tx, b Batch) Verdict {
 		return refused(err)
 	}
 
-	e := p.table.add(t.Clone(), now, from)
+	if txorder.MustWait(t, p.isAvailableOrRecent) {
+		return p.letWait(t, b)
+	}
+
+	p.addOffered(now, t.Clone(), from, b)
+	p.releaseSuccessors(now, t.ID())
+	return Verdict{Status: Accepted}
+}
+
+// addOffered makes an admitted transaction of a batch available. The caller must hold mu.
+func (p *Pool) addOffered(now time.Time, t *block.Tx, from string, b Batch) {
+	e := p.table.add(t, now, from)
 	e.isBroadcast = b.Broadcast
 	e.isRouted = b.Routed
 	p.makeAvailable(e)
-	return Verdict{Status: Accepted}
 }
 
 // Submit adds transactions of this node's clients, and returns a verdict for each. The caller must have done the
@@ -131,8 +148,9 @@ func (p *Pool) Submit(now time.Time, txs []*block.Tx) ([]Verdict, error) {
 	return p.SubmitAndSend(now, txs, false, func([]*block.Tx) {})
 }
 
-// SubmitAndSend is like Submit, and calls send with the transactions that it acknowledges for the first time. That
-// includes a duplicate that a neighbour has delivered, since nobody may have passed it on. If early is set and the
+// SubmitAndSend is like Submit, and calls send with the transactions that it acknowledges for the first time, and
+// with their predecessors. That includes a duplicate that a neighbour has delivered, unless it has sent it to all peers.
+// If early is set and the
 // journal is not known to have failed, it makes them available and calls send before the journal is synced, so that
 // they travel to the orderer during the sync. Their verdict is then Accepted even if a block includes them meanwhile.
 // If the sync fails, they are not acknowledged, but stay in the pool like those of Offer.
@@ -142,7 +160,7 @@ func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, early bool, send fu
 	pending, write := p.reserve(now, txs, verdicts, isEarly)
 
 	if isEarly {
-		sendNew(txs, verdicts, pending, send)
+		p.sendNew(verdicts, pending, send)
 		// The goroutines that send go first: a thread keeps its queue of goroutines for a while when it syncs.
 		runtime.Gosched()
 	}
@@ -151,21 +169,23 @@ func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, early bool, send fu
 	p.finishVerdicts(pending, verdicts)
 
 	if !isEarly {
-		sendNew(txs, verdicts, pending, send)
+		p.sendNew(verdicts, pending, send)
 	}
 	return verdicts, cmp.Or(journalErr, ledgerErr)
 }
 
 // sendNew calls send with the transactions that are acknowledged for the first time, if there are any.
-func sendNew(txs []*block.Tx, verdicts []Verdict, pending []pendingVerdict, send func([]*block.Tx)) {
+func (p *Pool) sendNew(verdicts []Verdict, pending []pendingVerdict, send func([]*block.Tx)) {
 	var list []*block.Tx
+	p.mu.Lock()
 	for _, v := range pending {
 		status := verdicts[v.index].Status
 		isAcknowledged := status == Accepted || status == Duplicate
-		if isAcknowledged && v.isFirst {
-			list = append(list, txs[v.index])
+		if isAcknowledged && v.isFirst && !v.entry.isBroadcast { // if that claim is false, a retry sends it
+			list = append(list, p.table.outgoing(v.entry))
 		}
 	}
+	p.mu.Unlock()
 
 	if len(list) > 0 {
 		send(list)
@@ -274,6 +294,7 @@ func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict, early
 		isEarly := early && verdict.Status == Accepted
 		if isEarly {
 			p.makeAvailable(e)
+			p.releaseSuccessors(now, t.ID())
 		}
 		pending = append(pending, pendingVerdict{index: i, entry: e, isEarly: isEarly, isFirst: !e.isPending})
 		e.isPending = true
@@ -299,6 +320,9 @@ func (p *Pool) addSubmitted(now time.Time, t *block.Tx) (*entry, Verdict) {
 
 	if e := p.table.entries[t.ID()]; e != nil {
 		p.table.adopt(e, clients, false)
+		if e.isAvailable() {
+			e.markOwn()
+		}
 		return e, Verdict{Status: Duplicate}
 	}
 	if p.recent.has(t.ID()) {
@@ -393,6 +417,7 @@ func (p *Pool) finishWrite(e *entry, b *batch) {
 
 	if e.isReserved() {
 		p.makeAvailable(e)
+		p.releaseSuccessors(e.receivedAt, e.tx.ID())
 	}
 }
 

@@ -56,6 +56,8 @@ type entry struct {
 	source     *source // the source whose share the transaction takes
 	number     uint64  // ascending in the order in which entries become available
 
+	predecessor block.ID // as the neighbour has named it: see outgoing
+
 	isBroadcast bool     // see Batch.Broadcast
 	isRouted    bool     // see Batch.Routed
 	isSubmitted bool     // this node has first received the transaction from a client
@@ -66,9 +68,9 @@ type entry struct {
 	batch       *batch   // the batch of the current journal write; nil: none
 	removed     Verdict  // why the entry has left the pool; zero: it has not
 
-	index       int      // index in txTable.available; -1: not available
-	expiryIndex int      // index in txTable.expiries
-	links       [2]links // by listKind: the links in txTable.arrival and in sender.available
+	index       int              // index in txTable.available; -1: not available
+	expiryIndex int              // index in txTable.expiries
+	links       [listKinds]links // by listKind
 }
 
 // isAvailable reports whether the entry is available. Otherwise it is being journalled, or was removed.
@@ -87,6 +89,7 @@ type sender struct {
 	recordedAt  int64         // that of its last entry
 	markers     int           // number of markers among them
 	available   entryList     // the sender's available entries, in order of arrival
+	own         entryList     // those of them that this node's clients have submitted in that order: see markOwn
 	source      *source       // the source whose ring contains the sender; nil: no entry is available
 	fromSource  int           // number of available entries that belong to that source
 	run         int           // see updateRun
@@ -193,7 +196,7 @@ func (s *txTable) hasExpired(t *block.Tx) bool {
 // add adds an entry for a transaction. The entry takes up space, but is not available yet. If the transaction was decoded
 // from a larger message, the caller must pass a clone, since the original would keep the whole message in memory.
 func (s *txTable) add(t *block.Tx, at time.Time, from string) *entry {
-	e := &entry{tx: t, receivedAt: at, index: -1}
+	e := &entry{tx: t.WithPredecessor(block.ID{}), predecessor: t.Predecessor(), receivedAt: at, index: -1}
 	s.insert(e, from)
 	snd := e.sender
 	if snd.recordedAt > at.UnixNano() {
@@ -209,7 +212,7 @@ func (s *txTable) insert(e *entry, from string) {
 	t := e.tx
 	snd := s.senders[t.Sender]
 	if snd == nil {
-		snd = &sender{key: t.Sender, recordedAt: e.recordedAt, available: entryList{kind: senderList}}
+		snd = &sender{key: t.Sender, recordedAt: e.recordedAt, available: entryList{kind: senderList}, own: entryList{kind: ownList}}
 		s.senders[t.Sender] = snd
 	}
 	e.sender = snd
@@ -234,6 +237,9 @@ func (s *txTable) makeAvailable(e *entry) {
 	e.sender.available.append(e)
 	s.lastNumber++
 	e.number = s.lastNumber
+	if e.isOwn() {
+		e.markOwn()
+	}
 	s.addTurn(e)
 	heap.Push(&s.expiries, e)
 	if e.tx.Kind != block.KindPayload {
@@ -269,6 +275,9 @@ func (s *txTable) remove(e *entry) {
 	s.availableBytes -= e.tx.Size()
 	s.arrival.remove(e)
 	e.sender.available.remove(e)
+	if e.sender.own.has(e) {
+		e.sender.own.remove(e)
+	}
 	heap.Remove(&s.expiries, e.expiryIndex)
 	if e.tx.Kind != block.KindPayload {
 		s.configs = slices.DeleteFunc(s.configs, func(x *entry) bool { return x == e })

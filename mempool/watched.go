@@ -54,13 +54,13 @@ func (p *Pool) Watch(height uint64, backlog Backlog) (id block.ID, arrival time.
 	return w.id, w.arrival
 }
 
-// Watched returns the transactions of the last result of Watch that are still waiting.
+// Watched returns the transactions of the last result of Watch that are still pending, with their predecessors.
 func (p *Pool) Watched() (txs []*block.Tx) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, e := range p.table.watched.entries {
 		if e.isAvailable() {
-			txs = append(txs, e.tx)
+			txs = append(txs, p.table.outgoing(e))
 		}
 	}
 	return txs

@@ -235,6 +235,7 @@ func (n *Node) openPool() error {
 		MaxTxs:         n.cfg.PoolMaxTxs,
 		MaxBytes:       n.cfg.PoolMaxBytes,
 		MaxPerSender:   n.cfg.PoolMaxPerSender,
+		Committed:      n.ledger.HasTx,
 		TxCommitted:    n.ledger.Committed,
 		Logger:         n.cfg.Logger,
 	})

@@ -19,7 +19,7 @@ import (
 // The protocol versions that this software speaks.
 const (
 	versionLow  = 10
-	versionHigh = VersionBlockRules
+	versionHigh = VersionPredecessors
 )
 
 // VersionObserve is the lowest protocol version with message.Observe and message.Arrivals.
@@ -63,6 +63,10 @@ const VersionSlices = 20
 // VersionBlockRules is the lowest protocol version of peers that know the rules of a genesis of version 5:
 // chain.SetMaxBlockGas, chain.SetMinBlockInterval and chain.SkipNothing.
 const VersionBlockRules = 21
+
+// VersionPredecessors is the lowest protocol version of peers that read the predecessors of transactions, signed
+// manifests, and all fields of message.Relaying.
+const VersionPredecessors = 22
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.

@@ -12,6 +12,8 @@ import (
 	pb "github.com/libp2p/go-libp2p-pubsub/pb"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"grapevine/block"
 	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/wire"
@@ -42,13 +44,15 @@ const (
 	outboundQueue = 2048
 )
 
-// topic is the GossipSub topic for transactions.
+// topic is the state of GossipSub. It relays messages unchanged, and peers below VersionPredecessors would penalize a
+// batch that names predecessors. So such batches have a topic of their own, which those peers do not join.
 type topic struct {
 	host       *Host
 	cancel     context.CancelFunc // stops GossipSub
 	pubsub     *pubsub.PubSub
 	libp2pHost *topicHost
-	topic      *pubsub.Topic
+	topic      *pubsub.Topic // of all releases
+	ordered    *pubsub.Topic // for batches that name predecessors
 	tracer     *tracer
 	events     *pubsub.TopicEventHandler // reports which peers subscribe and unsubscribe
 	opened     atomic.Bool               // set by Run; until then messages are ignored
@@ -56,6 +60,33 @@ type topic struct {
 }
 
 func topicName(h *Host) string { return prefix(h.cfg.Network.ID) + "txs/1" }
+
+func orderedTopicName(h *Host) string { return prefix(h.cfg.Network.ID) + "txs/2" }
+
+// topicFor returns the topic on which a message belongs.
+func (t *topic) topicFor(data []byte) *pubsub.Topic {
+	const txsField, predecessorsField = 3, 4 // in the messages Pool and Txs
+	if len(bytesField(bytesField(data, txsField), predecessorsField)) > 0 {
+		return t.ordered
+	}
+	return t.topic
+}
+
+// bytesField returns the value of a field of a protobuf message, or nil.
+func bytesField(b []byte, wanted protowire.Number) []byte {
+	for {
+		number, typ, size := protowire.ConsumeField(b)
+		if size < 0 {
+			return nil
+		}
+		if number == wanted && typ == protowire.BytesType {
+			_, _, tagSize := protowire.ConsumeTag(b)
+			value, _ := protowire.ConsumeBytes(b[tagSize:])
+			return value
+		}
+		b = b[size:]
+	}
+}
 
 // maxSubscriptions is the maximum number of subscriptions in one GossipSub message.
 const maxSubscriptions = 8
@@ -68,7 +99,7 @@ func MaxPublish(l block.Limits) int { return MaxMessage(wire.Txs, l) }
 // duplicates that different peers have published.
 func joinTopic(h *Host) (*topic, error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	t := &topic{host: h, cancel: cancel, tracer: newTracer(h.metrics), limit: MaxPublish(h.cfg.Network.limits())}
+	t := &topic{host: h, cancel: cancel, tracer: newTracer(h.metrics, topicName(h)), limit: MaxPublish(h.cfg.Network.limits())}
 	libp2pHost, err := newTopicHost(h)
 	if err != nil {
 		cancel()
@@ -78,14 +109,14 @@ func joinTopic(h *Host) (*topic, error) {
 	t.pubsub, err = pubsub.NewGossipSub(ctx, libp2pHost,
 		pubsub.WithMessageSignaturePolicy(pubsub.StrictNoSign),
 		pubsub.WithNoAuthor(),
-		pubsub.WithMessageIdFn(contentID),
+		pubsub.WithMessageIdFn(t.messageID),
 		pubsub.WithMaxMessageSize(t.limit+slack), // the maximum size of an RPC, which contains the message
 		pubsub.WithPeerOutboundQueueSize(outboundQueue),
 		pubsub.WithValidateQueueSize(validateQueue),
 		pubsub.WithValidateWorkers(max(2, runtime.GOMAXPROCS(0))),
-		// There is only one topic. An honest peer sends its subscription when its stream opens, and
+		// An honest peer sends its subscriptions when its stream opens, and
 		// a few times again when its mesh changes.
-		pubsub.WithSubscriptionFilter(pubsub.WrapLimitSubscriptionFilter(pubsub.NewAllowlistSubscriptionFilter(topicName(h)), maxSubscriptions)),
+		pubsub.WithSubscriptionFilter(pubsub.WrapLimitSubscriptionFilter(pubsub.NewAllowlistSubscriptionFilter(topicName(h), orderedTopicName(h)), maxSubscriptions)),
 		pubsub.WithPeerExchange(false), // topicHost.Connect refuses all dials
 		// Flood publishing would send each of this host's batches to all neighbours. Without flood
 		// publishing a batch needs a few more hops. Pool reconciliation delivers lost batches.
@@ -174,29 +205,41 @@ func (t *linkTable) gossipScore(p peer.ID) float64 {
 	return 0
 }
 
-// contentID returns the ID of a message, which is the hash of its content.
-func contentID(m *pb.Message) string {
+// messageID returns the hash of a message's content. The topics have distinct IDs, or a copy on the wrong one would
+// make the right one a duplicate.
+func (t *topic) messageID(m *pb.Message) string {
 	sum := sha256.Sum256(m.GetData())
+	if m.GetTopic() == orderedTopicName(t.host) {
+		return string(sum[:]) + "2"
+	}
 	return string(sum[:])
 }
 
-// join joins the topic, and registers its validator.
-func (t *topic) join() error {
-	name := topicName(t.host)
+// join joins both topics.
+func (t *topic) join() (err error) {
+	if t.topic, err = t.relay(topicName(t.host)); err != nil {
+		return err
+	}
+	if t.ordered, err = t.relay(orderedTopicName(t.host)); err != nil {
+		return err
+	}
+	t.events, err = t.topic.EventHandler()
+	return err
+}
+
+// relay joins a topic, and registers its validator.
+func (t *topic) relay(name string) (*pubsub.Topic, error) {
 	// The validator is inline. With asynchronous validators, GossipSub would drop messages while too
 	// many validators run. The messages would be lost, since GossipSub has already marked them as seen.
 	if err := t.pubsub.RegisterTopicValidator(name, t.validate, pubsub.WithValidatorInline(true)); err != nil {
-		return err
+		return nil, err
 	}
-	var err error
-	if t.topic, err = t.pubsub.Join(name); err != nil {
-		return err
+	joined, err := t.pubsub.Join(name)
+	if err != nil {
+		return nil, err
 	}
-	if t.events, err = t.topic.EventHandler(); err != nil {
-		return err
-	}
-	_, err = t.topic.Relay() // joins the mesh without a subscription, whose buffer could overflow
-	return err
+	_, err = joined.Relay() // joins the mesh without a subscription, whose buffer could overflow
+	return joined, err
 }
 
 // followSubscriptions tells the tracer which peers subscribe to the topic, until ctx is done.
@@ -216,7 +259,7 @@ func (t *topic) validate(ctx context.Context, from peer.ID, m *pubsub.Message) p
 	if from == t.host.self {
 		return pubsub.ValidationAccept // this host has published the message
 	}
-	if !t.opened.Load() {
+	if !t.opened.Load() || m.GetTopic() != t.topicFor(m.GetData()).String() {
 		return pubsub.ValidationIgnore
 	}
 	switch t.host.cfg.Validate(ctx, wire.PeerID(from.String()), m.GetData()) {
@@ -238,7 +281,7 @@ func (h *Host) Publish(data []byte) error {
 	if len(data) > h.topic.limit {
 		return fmt.Errorf("publishing %d bytes: want at most %d", len(data), h.topic.limit)
 	}
-	if err := h.topic.topic.Publish(context.Background(), data); err != nil {
+	if err := h.topic.topicFor(data).Publish(context.Background(), data); err != nil {
 		return fmt.Errorf("publishing: %w", err)
 	}
 	h.metrics.pubsub.WithLabelValues("published").Inc()

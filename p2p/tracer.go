@@ -14,7 +14,8 @@ import (
 // tracer counts the results of GossipSub's messages. In particular it counts dropped messages, which GossipSub
 // reports only to tracers. GossipSub's event loop calls the tracer's methods.
 type tracer struct {
-	m *metrics
+	m     *metrics
+	topic string // whose mesh it follows
 
 	overflows atomic.Uint64 // messages dropped because a neighbour's queue was full
 
@@ -24,7 +25,7 @@ type tracer struct {
 	mesh    map[peer.ID]bool // guarded by mu; peers in the mesh
 }
 
-func newTracer(m *metrics) *tracer {
+func newTracer(m *metrics, topic string) *tracer {
 	// These series exist also in small networks, which send transactions without GossipSub.
 	for _, event := range []string{"accepted", "duplicate", "undeliverable", "throttled", "dropped: queue full", "rejected: " + pubsub.RejectValidationFailed, "rejected: " + pubsub.RejectValidationIgnored} {
 		m.pubsub.WithLabelValues(event)
@@ -33,6 +34,7 @@ func newTracer(m *metrics) *tracer {
 	m.pubsubBytes.WithLabelValues("out")
 	return &tracer{
 		m:       m,
+		topic:   topic,
 		streams: make(map[peer.ID]bool),
 		joined:  make(map[peer.ID]bool),
 		mesh:    make(map[peer.ID]bool),
@@ -85,10 +87,18 @@ func (t *tracer) OnClosedOutboundStream(p peer.ID) {
 }
 
 // Graft implements pubsub.RawTracer.
-func (t *tracer) Graft(p peer.ID, _ string) { t.setPeer(t.mesh, p, true) }
+func (t *tracer) Graft(p peer.ID, topic string) {
+	if topic == t.topic {
+		t.setPeer(t.mesh, p, true)
+	}
+}
 
 // Prune implements pubsub.RawTracer.
-func (t *tracer) Prune(p peer.ID, _ string) { t.setPeer(t.mesh, p, false) }
+func (t *tracer) Prune(p peer.ID, topic string) {
+	if topic == t.topic {
+		t.setPeer(t.mesh, p, false)
+	}
+}
 
 // setPeer adds a peer to a set or removes it.
 func (t *tracer) setPeer(set map[peer.ID]bool, p peer.ID, member bool) {

@@ -177,5 +177,6 @@ func (m *Want) envelope() proto.Message {
 }
 
 func (m *Txs) envelope() proto.Message {
-	return &pb.Pool{Message: &pb.Pool_Txs{Txs: &pb.Txs{Txs: PackTxs(m.Txs), Pushed: m.Pushed, Orderers: packHashes(m.Orderers)}}}
+	inner := &pb.Txs{Txs: PackTxs(m.Txs), Pushed: m.Pushed, Orderers: packHashes(m.Orderers), Predecessors: packPredecessors(m.Txs)}
+	return &pb.Pool{Message: &pb.Pool_Txs{Txs: inner}}
 }

@@ -149,7 +149,7 @@ func txsKind(n protowire.Number, l block.Limits) kind {
 	case 2:
 		return kind{protobuf(decodeWant), []wire.FieldRule{fixed64(1), fixed64(2), bytesField(3, 8*MaxHashes)}}
 	case 3:
-		return kind{protobuf(decodeTxs), []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2), bytesField(3, 8*MaxRoutes)}}
+		return kind{protobuf(decodeTxs), []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2), bytesField(3, 8*MaxRoutes), bytesField(4, PayloadBytes)}}
 	case 4:
 		return kind{protobuf(decodeRoutes), []wire.FieldRule{bytesField(1, routeSize*MaxRoutes)}}
 	case 5:
@@ -414,7 +414,7 @@ func decodeWant(m *pb.Want, _ block.Limits) (Message, error) {
 }
 
 func decodeTxs(m *pb.Txs, l block.Limits) (Message, error) {
-	txs, err := unpackTxs(m.Txs, l)
+	txs, err := unpackPending(m.Txs, m.Predecessors, l)
 	out := &Txs{Txs: txs, Pushed: m.Pushed}
 	if err != nil || len(m.Orderers) == 0 {
 		return out, err

@@ -122,7 +122,7 @@ func (m *Txs) size() int {
 	for _, t := range m.Txs {
 		n += t.Size()
 	}
-	return sizeOfBytes(n) + sizeOfBool(m.Pushed) + sizeOfBytes(8*len(m.Orderers))
+	return sizeOfBytes(n) + sizeOfBool(m.Pushed) + sizeOfBytes(8*len(m.Orderers)) + sizeOfBytes(len(packPredecessors(m.Txs)))
 }
 
 // Sizes of protobuf fields. Fields with their zero value are not written.

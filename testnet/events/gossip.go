@@ -36,7 +36,7 @@ func (t *txDriver) gossip(w *world, m gossiped, from *peer) {
 // deliver implements payload.
 func (m gossiped) deliver(w *world, from, to *peer) {
 	t := to.txDriver()
-	if w.addTxs(t.peer, m.Txs.Txs, false) > 0 {
+	if len(w.offerTxs(t.peer, from, m.Txs.Txs, false)) > 0 {
 		t.gossip(w, m, from)
 	}
 }

@@ -65,7 +65,7 @@ func (t *txDriver) onInventory(w *world, from *peer, m *message.Inventory) {
 	covered := m.High
 	if !t.isBehind(w) {
 		own, covered = t.inventory(w, from, txpace.IsNew(w.time(), t.connectedAt[from]), m.Low, m.High)
-		missing = slices.DeleteFunc(slices.Clone(m.Hashes), func(n uint64) bool { return n > covered || !w.lacks(t.peer, n) })
+		missing = w.toRequest(t.peer, slices.DeleteFunc(slices.Clone(m.Hashes), func(n uint64) bool { return n > covered }))
 	}
 	t.reconciler.OnInventory(w.time(), from.id, m.Salt, m.Reply, missing)
 	if !m.Reply {
@@ -96,7 +96,7 @@ func (t *txDriver) onWant(w *world, from *peer, m *message.Want) {
 
 // onAnswer adds requested transactions to the pool.
 func (t *txDriver) onAnswer(w *world, from *peer, m *message.Txs) {
-	t.reconciler.OnTxs(w.time(), from.id, txBytes(m.Txs), w.addTxs(t.peer, m.Txs, false), genesis.DefaultMaxTxBytes)
+	t.reconciler.OnTxs(w.time(), from.id, txBytes(m.Txs), len(w.offerTxs(t.peer, from, m.Txs, false)), genesis.DefaultMaxTxBytes)
 }
 
 // compareWithOrderers compares the pool with those of a few orderers, if it has transactions that they should have by now.

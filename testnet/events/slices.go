@@ -2,7 +2,7 @@ package events
 
 import (
 	"fmt"
-	"slices"
+	"math"
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
@@ -37,14 +37,12 @@ func (u *users) join(data [][]byte) []*block.Tx {
 		return txs
 	}
 
-	var txs []*block.Tx
-	for rest := slices.Concat(data...); len(rest) > 0; {
-		t, after, err := block.DecodeTxPrefix(rest)
-		if err != nil {
-			panic(fmt.Sprintf("events: the core has joined the wrong slices: %v", err))
-		}
-		txs = append(txs, u.txs[t.Nonce].Tx)
-		rest = after
+	txs, err := message.Decoder{Limits: block.Limits{MaxTxBytes: math.MaxInt}}.JoinSlices(data)
+	if err != nil {
+		panic(fmt.Sprintf("events: the core has joined the wrong slices: %v", err))
+	}
+	for i, t := range txs {
+		txs[i] = u.txs[t.Nonce].Tx
 	}
 
 	if u.joined == nil || len(u.joined) >= maxJoined {

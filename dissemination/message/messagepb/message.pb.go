@@ -2026,8 +2026,9 @@ func (x *Want) GetHashes() []byte {
 type Txs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Txs           []byte                 `protobuf:"bytes,1,opt,name=txs,proto3" json:"txs,omitempty"`
-	Pushed        bool                   `protobuf:"varint,2,opt,name=pushed,proto3" json:"pushed,omitempty"`    // unrequested, from the peer that took them from a client
-	Orderers      []byte                 `protobuf:"bytes,3,opt,name=orderers,proto3" json:"orderers,omitempty"` // with pushed: forward them to these orderers; short peer IDs of 8 bytes each, ascending; since version 16
+	Pushed        bool                   `protobuf:"varint,2,opt,name=pushed,proto3" json:"pushed,omitempty"`            // unrequested, from the peer that took them from a client
+	Orderers      []byte                 `protobuf:"bytes,3,opt,name=orderers,proto3" json:"orderers,omitempty"`         // with pushed: forward them to these orderers; short peer IDs of 8 bytes each, ascending; since version 16
+	Predecessors  []byte                 `protobuf:"bytes,4,opt,name=predecessors,proto3" json:"predecessors,omitempty"` // of each transaction: see package message; since version 22
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2079,6 +2080,13 @@ func (x *Txs) GetPushed() bool {
 func (x *Txs) GetOrderers() []byte {
 	if x != nil {
 		return x.Orderers
+	}
+	return nil
+}
+
+func (x *Txs) GetPredecessors() []byte {
+	if x != nil {
+		return x.Predecessors
 	}
 	return nil
 }
@@ -2687,11 +2695,12 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\x04Want\x12\x14\n" +
 	"\x05salt0\x18\x01 \x01(\x06R\x05salt0\x12\x14\n" +
 	"\x05salt1\x18\x02 \x01(\x06R\x05salt1\x12\x16\n" +
-	"\x06hashes\x18\x03 \x01(\fR\x06hashes\"K\n" +
+	"\x06hashes\x18\x03 \x01(\fR\x06hashes\"o\n" +
 	"\x03Txs\x12\x10\n" +
 	"\x03txs\x18\x01 \x01(\fR\x03txs\x12\x16\n" +
 	"\x06pushed\x18\x02 \x01(\bR\x06pushed\x12\x1a\n" +
-	"\borderers\x18\x03 \x01(\fR\borderers\"\x1c\n" +
+	"\borderers\x18\x03 \x01(\fR\borderers\x12\"\n" +
+	"\fpredecessors\x18\x04 \x01(\fR\fpredecessors\"\x1c\n" +
 	"\x06Routes\x12\x12\n" +
 	"\x04list\x18\x01 \x01(\fR\x04list\"N\n" +
 	"\bManifest\x12\x14\n" +

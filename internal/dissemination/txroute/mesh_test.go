@@ -36,7 +36,7 @@ func newMeshOrigin(older string) *meshOrigin {
 	for _, name := range meshNeighbours {
 		o.PeerUp(o.now, wire.PeerID(name), true, delay)
 		if !strings.ContainsRune(older, name) {
-			o.SupportsSlices(o.now, wire.PeerID(name), delay)
+			o.SupportsSlices(o.now, wire.PeerID(name), delay, false)
 		}
 	}
 	return o
@@ -89,7 +89,7 @@ func TestWayOfABatchInAFullMesh(t *testing.T) {
 func TestRoutedTransactionsAreSlicedBeforeLaterOnes(t *testing.T) {
 	o := newMeshOrigin("cd")
 	o.submit(txs.BatchBytes)
-	o.SupportsSlices(o.now, "c", delay)
+	o.SupportsSlices(o.now, "c", delay, false)
 	o.Effects()
 
 	o.submit(txs.BatchBytes)

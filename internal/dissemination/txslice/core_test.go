@@ -109,8 +109,9 @@ func TestSlicesMayOvertakeTheirManifest(t *testing.T) {
 	m.wantAll()
 }
 
-func TestDirectBatchWaitsForEarlierSlices(t *testing.T) {
+func TestDirectBatchOfAnOlderOriginWaitsForEarlierSlices(t *testing.T) {
 	m := newMesh(t)
+	m.peers[leader].byID[origin].isOlder = true
 	m.peers["a"].tamper = dropSlices
 	m.load(1)
 	m.run(2 * delay)
@@ -125,8 +126,9 @@ func TestDirectBatchWaitsForEarlierSlices(t *testing.T) {
 	}
 }
 
-func TestNothingFollowsAGapAfterTheOriginHasLeft(t *testing.T) {
+func TestNothingFollowsAGapAfterAnOlderOriginHasLeft(t *testing.T) {
 	m := newMesh(t)
+	m.peers[leader].byID[origin].isOlder = true
 	m.peers["a"].tamper = dropSlices
 	m.load(1)
 	m.run(delay)
@@ -195,7 +197,7 @@ func TestRelayForwardsLittleThatItsPoolRefuses(t *testing.T) {
 	for range 2 {
 		m.load(40)
 		relay.PeerDown(m.now, origin)
-		relay.PeerUp(origin, delay)
+		relay.PeerUp(origin, delay, false)
 	}
 	if relay.uploaded > initialCredit+batchBytes {
 		t.Errorf("the relay uploads %d bytes, want about %d", relay.uploaded, initialCredit)

@@ -57,7 +57,7 @@ func newMesh(t *testing.T) *mesh {
 		p.SetLeader(leader)
 		for _, other := range m.ids {
 			if other != id {
-				p.PeerUp(other, delay)
+				p.PeerUp(other, delay, false)
 			}
 		}
 	}

@@ -30,7 +30,7 @@ var layers = []string{
 	"archive dissemination/message internal/app internal/client",
 	"internal/hooks",
 	"api/codec dissemination/arrival dissemination/txs ledger mempool",
-	"api/apipb app dissemination/deadline internal/home internal/ordering internal/p2p proof web",
+	"api/apipb app dissemination/deadline internal/dissemination/txorder internal/home internal/ordering internal/p2p proof web",
 	"internal/app/certificate p2p/wire",
 
 	// Formats, validity and files.
@@ -78,7 +78,7 @@ var exact = map[string]struct{ imports, why string }{
 	"internal/dissemination/finality": {"block chain dissemination/deadline dissemination/message p2p/wire", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
 	"internal/dissemination/txpace":   {"block dissemination/txs", "a core: heights, sizes and times, no pool, no network"},
 	"internal/dissemination/txslice":  {"block dissemination/deadline dissemination/message p2p/wire", "a core: slices of batches, no signatures, no pool, no network"},
-	"internal/dissemination/txroute":  {"block dissemination/deadline dissemination/message dissemination/txs internal/dissemination/txpace internal/dissemination/txslice p2p/wire", "a core: which way transactions take, no signatures, no pool, no network"},
+	"internal/dissemination/txroute":  {"block dissemination/deadline dissemination/message dissemination/txs internal/dissemination/txorder internal/dissemination/txpace internal/dissemination/txslice p2p/wire", "a core: which way transactions take, no signatures, no pool, no network"},
 	"internal/dissemination/urgency":  {"dissemination/message", "a core: kinds of messages, no network"},
 	"internal/p2p/fec":                {"p2p/wire", "a core: numbers, sizes and times of messages, whatever they say; no network"},
 	"internal/p2p/link":               {"", "a core: sizes and times of packets, no socket"},

@@ -138,8 +138,8 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 	l.finality.Hold(id, &b.Header, admission)
 }
 
-// describeProposedTxs tells the publisher of this peer's block, and returns when and how each of its transactions has
-// travelled. From that the core estimates what other pools lack.
+// describeProposedTxs returns when and how each transaction of this peer's block has travelled.
+// From that the core estimates what other pools lack.
 func (l *loop) describeProposedTxs(b *block.Block) []fresh.ProposedTx {
 	txs := make([]fresh.ProposedTx, len(b.Txs))
 	for i, t := range b.Txs {
@@ -151,8 +151,7 @@ func (l *loop) describeProposedTxs(b *block.Block) []fresh.ProposedTx {
 		}
 	}
 
-	l.publisher.with(func(c *txroute.Core, now time.Time) {
-		c.Proposing(now, b.Txs)
+	l.publisher.with(func(c *txroute.Core, _ time.Time) {
 		for i, t := range b.Txs {
 			txs[i].Routed = txs[i].Routed || c.IsRouted(t.ID())
 			txs[i].Sliced = c.IsSliced(t.ID())

@@ -144,7 +144,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		{"catch-up", "request", s.Catchup.Requests}, {"catch-up", "timeout", s.Catchup.Timeouts}, {"catch-up", "failure", s.Catchup.Failures},
 		{"catch-up", "block", s.Catchup.Blocks}, {"catch-up", "double", s.Catchup.Duplicates},
 		{"txs", "exchange", s.txs.Exchanges}, {"txs", "timeout", s.txs.Timeouts}, {"txs", "lacked", s.txs.Missing},
-		{"txs", "direct", sent.Direct}, {"txs", "routed", sent.Routed}, {"txs", "gossiped", sent.Gossiped}, {"txs", "fell-back", sent.FellBack},
+		{"txs", "direct", sent.Direct}, {"txs", "routed", sent.Routed}, {"txs", "gossiped", sent.Gossiped}, {"txs", "fell-back", 0}, // the last stays for dashboards
 		{"txs", "relayed", sent.Relayed}, {"txs", "not-relayed", sent.Dropped},
 		{"txs", "sliced", sent.Sliced}, {"txs", "slice-forwarded", sent.Slices.Forwarded}, {"txs", "slice-requested", sent.Slices.Requested},
 	} {

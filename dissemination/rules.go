@@ -94,7 +94,11 @@ func (l *loop) setRules(r *chain.Rules) {
 		o.Peers[key] = p2p.PeerIDFromKey(key)
 		ids = append(ids, o.Peers[key])
 	}
-	l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetOrderers(now, ids) })
+	l.publisher.with(func(c *txroute.Core, now time.Time) {
+		c.SetOrderers(now, ids)
+		c.SetBlockInterval(r.MinBlockInterval)
+	})
+	l.admission.with(func(time.Time) { l.admission.throttle.SetBlockInterval(r.MinBlockInterval) })
 	if !slices.Contains(r.Orderers, l.highestSigner) { // a faulty orderer can sign a header at any height
 		l.view.highestSigned.Store(0)
 	}

@@ -46,3 +46,16 @@ func (p *Pool) ExceedsMaxGas(by time.Time) bool {
 	}
 	return false
 }
+
+// weight returns what a transaction costs its source in the round-robin: its share of the block's gas, bytes or places,
+// whichever is the largest (Ghodsi et al., "Dominant Resource Fairness", 2011). Without a limit of gas it is zero, so
+// that the sources simply alternate.
+func (s *selection) weight(t *block.Tx) float64 {
+	if s.gas.limit == 0 {
+		return 0
+	}
+
+	ofGas := float64(s.gas.cost(t)) / float64(s.gas.limit)
+	ofBytes := float64(t.Size()) / float64(s.preferredBytes)
+	return max(ofGas, ofBytes, 1/float64(s.maxCount))
+}

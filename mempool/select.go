@@ -1,7 +1,9 @@
 package mempool
 
 import (
+	"cmp"
 	"container/list"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -130,11 +132,16 @@ func (s *selection) fill(ring *list.List) []*block.Tx {
 		}
 	}
 
-	// In each round, every source has one turn. Sources without a fitting transaction are removed.
+	// In each round, the sources that have used the least have one turn. Those without a fitting transaction are removed.
 	for len(sources) > 0 && !s.full() {
 		round := sources
 		sources = sources[:0] // reuses the array of round: an element is written only after it was read
+		least := slices.MinFunc(round, func(a, b *sourceTurns) int { return cmp.Compare(a.used, b.used) }).used
 		for _, turns := range round {
+			if turns.used > least {
+				sources = append(sources, turns)
+				continue
+			}
 			if s.full() || !turns.takeOne(s) {
 				turns.isDone = true
 				continue
@@ -151,6 +158,7 @@ func (s *selection) fill(ring *list.List) []*block.Tx {
 			common.requeued = append(common.requeued, turns.requeued...)
 			if common.isDone {
 				common.isDone = false
+				common.used = max(common.used, turns.used)
 				sources = append(sources, common)
 			}
 		}
@@ -165,6 +173,7 @@ type sourceTurns struct {
 	running  *entry        // the next transaction of the sender whose run goes on: see sender.run
 	run      int           // the turns that are left of that run
 	left     int           // number of turns that the source still has
+	used     float64       // the sum of selection.weight for its turns
 	isDone   bool          // the source has left the round-robin
 }
 
@@ -188,6 +197,7 @@ func (t *sourceTurns) takeOne(s *selection) bool {
 		}
 
 		if isTaken {
+			t.used += s.weight(from.tx)
 			return true
 		}
 	}

@@ -7,6 +7,7 @@ import "time"
 // A header does not prove that a block follows: its orderer may be faulty, or crash. So a header counts for at most maxTimeout, and only
 // while its orderer leads. The leader could as well delay its blocks, and the other orderers watch it.
 type blockTime struct {
+	interval     time.Duration // see Core.SetBlockInterval
 	recent       peak
 	pendingSince time.Time // since when this peer waits for an announced block; zero: it does not
 	highest      uint64    // the greatest height that is announced
@@ -40,7 +41,7 @@ func (b *blockTime) announced(now time.Time, height uint64) {
 }
 
 // backlogBytes is the size of a block that indicates a backlog at the leader: most of a full one. A transaction may then
-// wait for any number of blocks, and gossip would only slow them down.
+// wait for any number of blocks, and retries would only slow them down.
 const backlogBytes = 768 << 10
 
 func (b *blockTime) committed(now time.Time, height uint64, bytes int) {
@@ -51,7 +52,9 @@ func (b *blockTime) committed(now time.Time, height uint64, bytes int) {
 		return
 	}
 	b.recent.add(now, min(now.Sub(b.pendingSince), maxTimeout/blockFactor))
-	if b.pendingSince = now; height >= b.highest {
+
+	b.pendingSince = now
+	if height >= b.highest {
 		b.pendingSince = time.Time{}
 	}
 }

@@ -1,9 +1,11 @@
 package txroute
 
 import (
+	"slices"
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/dissemination/txorder"
 	"grapevine/p2p/wire"
 )
 
@@ -24,13 +26,12 @@ const (
 	maxRelayedBytes = 16 << 20
 )
 
-// flight is a routed transaction that no block has brought yet.
+// flight is a copy of a routed transaction that no block has brought yet.
 type flight struct {
-	id   block.ID
+	txorder.Key
 	at   time.Time  // when it left its origin, which is this peer, or arrived here
 	to   ordererSet // the orderers towards which it has been sent or queued
 	via  *neighbour // the next hop towards the leader; nil: none
-	own  *block.Tx  // the transaction, if this peer has to gossip it when it is overdue
 	from account    // who pays for size and cost; zero: this peer is the origin
 	size int
 	cost int // what it takes of that neighbour's window; zero: it is excess
@@ -41,8 +42,12 @@ type flight struct {
 	list *waitList
 }
 
+func (f *flight) isOwn() bool { return f.from.peer == "" }
+
+func (f *flight) isExcess() bool { return f.cost == 0 }
+
 // waitList has flights that wait for their block, and their time-out. Those of this peer's clients and those of other peers are kept
-// apart: a neighbour can choose when its transactions are committed, and must not decide when this peer's own are gossiped.
+// apart: a neighbour can choose when its transactions are committed, and must not decide when this peer's own are retried.
 type waitList struct {
 	flights []*flight // the first one is waiting, after oldest has been called
 	timeout timeout
@@ -69,8 +74,8 @@ func (w *waitList) oldest() *flight {
 
 // flights tracks routed transactions. Its lists are in order of time, and may contain flights that have ended.
 type flights struct {
-	byID         map[block.ID]*flight
-	lastOf       map[block.PublicKey]*flight // by sender: the last waiting flight of this peer's clients
+	byKey        map[txorder.Key]*flight // a copy with a false predecessor must not close the way for another
+	byID         map[block.ID][]*flight
 	own, relayed waitList
 	retired      []*flight
 	relayedBytes int
@@ -90,48 +95,66 @@ type usage struct{ size, cost int }
 // charge adds to the usage of a peer.
 func (s *flights) charge(id account, size, cost int) {
 	s.relayedBytes += size
-	if s.used[id] = (usage{s.used[id].size + size, s.used[id].cost + cost}); s.used[id] == (usage{}) {
+	s.used[id] = usage{s.used[id].size + size, s.used[id].cost + cost}
+	if s.used[id] == (usage{}) {
 		delete(s.used, id)
 	}
 }
 
 func (s *flights) lists() [2]*waitList { return [2]*waitList{&s.own, &s.relayed} }
 
-// add tracks a transaction, in place of an earlier flight.
+// add tracks a copy that waits for its block, in place of an earlier flight.
 func (s *flights) add(f *flight) {
-	if old := s.byID[f.id]; old != nil {
+	if old := s.byKey[f.Key]; old != nil {
 		s.end(old)
 	}
-	if f.list = &s.relayed; f.own != nil {
-		f.list, s.lastOf[f.own.Sender] = &s.own, f
+
+	f.list = &s.relayed
+	if f.isOwn() {
+		f.list = &s.own
 	}
-	s.byID[f.id], f.list.flights = f, append(f.list.flights, f)
-	s.charge(f.from, f.size, f.cost)
+	f.list.flights = append(f.list.flights, f)
+	s.track(f)
 }
 
-// takeOwn removes and returns the transaction of a flight that stops waiting.
-func (s *flights) takeOwn(f *flight) (own *block.Tx) {
-	if own, f.own = f.own, nil; own != nil && s.lastOf[own.Sender] == f {
-		delete(s.lastOf, own.Sender)
-	}
-	return own
+func (s *flights) track(f *flight) {
+	s.byKey[f.Key] = f
+	s.byID[f.ID] = append(s.byID[f.ID], f)
+	s.charge(f.from, f.size, f.cost)
 }
 
 // end stops tracking a flight that has been committed, forgotten or replaced.
 func (s *flights) end(f *flight) {
 	f.list = nil
-	s.takeOwn(f)
-	delete(s.byID, f.id)
+	delete(s.byKey, f.Key)
 	s.charge(f.from, -f.size, -f.cost)
+
+	others := slices.DeleteFunc(s.takeAll(f.ID), func(other *flight) bool { return other == f })
+	if len(others) > 0 {
+		s.byID[f.ID] = others
+	}
 }
 
-// endOwn ends the waiting flights of this peer's clients, and returns their transactions in order.
-func (s *flights) endOwn() (list []*block.Tx) {
-	for f := s.own.oldest(); f != nil; f = s.own.oldest() {
-		list = append(list, f.own)
-		s.end(f)
-	}
+// takeAll removes the flights of a transaction from byID, and returns them.
+func (s *flights) takeAll(id block.ID) []*flight {
+	list := s.byID[id]
+	delete(s.byID, id)
 	return list
+}
+
+// retire ends the wait for a flight's block. The flight is tracked until it expires.
+func (s *flights) retire(f *flight) {
+	f.list = nil
+	s.retired = append(s.retired, f)
+}
+
+// retireIf retires the waiting flights whose way is known to have failed.
+func (s *flights) retireIf(hasFailed func(*flight) bool) {
+	for _, f := range slices.Concat(s.own.flights, s.relayed.flights) {
+		if f.list != nil && hasFailed(f) {
+			s.retire(f)
+		}
+	}
 }
 
 // expiry returns when expire is due; zero means never.
@@ -145,14 +168,24 @@ func (s *flights) expiry() time.Time {
 // expire forgets the flights that are older than maxFlightAge. But a transaction holds its window until it is committed or expires, since it
 // may be in the orderers' pools, at this peer's expense. It may as well be lost, so it can be forwarded again.
 func (s *flights) expire(now time.Time, height uint64) {
-	for len(s.retired) > 0 && (s.byID[s.retired[0].id] != s.retired[0] || now.Sub(s.retired[0].at) >= maxFlightAge) {
-		if f := s.retired[0]; s.byID[f.id] == f {
-			if s.end(f); f.cost > 0 && f.expiry > height {
-				held := &flight{id: f.id, at: now, from: f.from, cost: f.cost, expiry: f.expiry}
-				s.byID[f.id], s.retired = held, append(s.retired, held)
-				s.charge(f.from, 0, f.cost)
-			}
+	for len(s.retired) > 0 {
+		f := s.retired[0]
+		isTracked := s.byKey[f.Key] == f
+		if isTracked && now.Sub(f.at) < maxFlightAge {
+			return
 		}
-		s.retired[0], s.retired = nil, s.retired[1:]
+
+		s.retired[0] = nil
+		s.retired = s.retired[1:]
+		if !isTracked {
+			continue
+		}
+
+		s.end(f)
+		if !f.isExcess() && f.expiry > height {
+			place := &flight{Key: f.Key, at: now, from: f.from, cost: f.cost, expiry: f.expiry}
+			s.track(place)
+			s.retire(place)
+		}
 	}
 }

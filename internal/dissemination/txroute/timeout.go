@@ -1,6 +1,10 @@
 package txroute
 
-import "time"
+import (
+	"time"
+
+	"grapevine/dissemination/deadline"
+)
 
 const (
 	// minTimeout and maxTimeout bound how long a routed transaction may wait for its block. The minimum is two to three times the usual
@@ -13,21 +17,19 @@ const (
 	blockFactor   = 4
 	// peakTTL is how long the highest of these measurements counts.
 	peakTTL = 5 * time.Second
-	// After maxFailures time-outs without a success between them, all transactions are gossiped for suspension.
-	maxFailures = 3
-	suspension  = 30 * time.Second
+	// maxDoublings is how often consecutive failures double minTimeout.
+	maxDoublings = 2
 )
 
-// timeout estimates when a routed transaction is overdue. Overload and slow links must not look like a failed route, since gossip would add
+// timeout estimates when a routed transaction is overdue. Overload and slow links must not look like a failed route, since retries would add
 // to their load. So the time-out follows the latency, and doubles after each failure, as TCP's does (RFC 6298). As there, a transaction
 // that has been sent again is not measured (Karn's algorithm).
 type timeout struct {
 	latency peak
 	extra   time.Duration // by how much the estimates exceed minTimeout
 
-	failures       int
-	failedAt       time.Time
-	suspendedUntil time.Time
+	failures int
+	failedAt time.Time
 }
 
 // peak is the maximum of recent measurements.
@@ -52,7 +54,9 @@ func (p *peak) get(now time.Time) time.Duration {
 // updateTimeouts computes extra for both lists of flights.
 func (c *Core) updateTimeouts(now time.Time) {
 	for _, w := range c.flights.lists() {
-		w.timeout.extra = min(max(latencyFactor*w.timeout.latency.get(now), blockFactor*c.blocks.get(now), minTimeout), maxTimeout) - minTimeout
+		estimate := max(latencyFactor*w.timeout.latency.get(now), blockFactor*c.blocks.get(now))
+		bounded := min(max(estimate, minTimeout), maxTimeout)
+		w.timeout.extra = bounded - minTimeout + c.blocks.interval
 	}
 }
 
@@ -63,7 +67,7 @@ func (t *timeout) deadline(sent time.Time) time.Time {
 	if backoff > 0 && sent.Before(t.failedAt) {
 		backoff--
 	}
-	return sent.Add(max(minTimeout+t.extra, minTimeout<<min(backoff, maxFailures-1)))
+	return sent.Add(max(minTimeout+t.extra, minTimeout<<min(backoff, maxDoublings)))
 }
 
 // sample records the latency of a transaction that was committed in time.
@@ -77,7 +81,28 @@ func (t *timeout) failed(now, sent time.Time) {
 	if !sent.Before(t.failedAt) {
 		t.failures, t.failedAt = t.failures+1, now
 	}
-	if t.failures >= maxFailures {
-		t.suspendedUntil = now.Add(suspension)
+}
+
+// handleOverdue ends the wait for the transactions that no block has brought in time, and avoids their next hops.
+func (c *Core) handleOverdue(now time.Time) {
+	c.updateTimeouts(now)
+
+	anyIsOverdue := false
+	for _, w := range c.flights.lists() {
+		for deadline.Due(w.deadline(), now) {
+			f := w.oldest()
+			c.flights.retire(f)
+			anyIsOverdue = true
+
+			// It is no failure of the route if a transaction is committed, has expired, or waits for its predecessor.
+			if c.cfg.InPool == nil || c.cfg.InPool(f.ID) {
+				w.timeout.failed(now, f.at)
+				c.table.strike(now, f.via, f.at)
+			}
+		}
+	}
+
+	if anyIsOverdue {
+		c.reroute(now)
 	}
 }

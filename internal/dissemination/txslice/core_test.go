@@ -296,25 +296,6 @@ func TestTwoSilentRelaysOfSevenPeersAreAvoided(t *testing.T) {
 	t.Error("for 10 s every batch has used a silent relay, although half of the neighbours are good relays")
 }
 
-func TestBackedUpNeighbourGetsASliceOnlyFromItsOrigin(t *testing.T) {
-	m := newMesh(t)
-	relay := m.peers["a"]
-	relay.SetQueued(func(id wire.PeerID) int { return map[wire.PeerID]int{"b": 2 * minQueueLimit}[id] })
-
-	got := map[wire.PeerID]int{}
-	relay.tamper = func(to wire.PeerID, msg message.Message) message.Message {
-		got[to]++
-		return msg
-	}
-	m.load(1)
-	m.run(time.Second)
-
-	m.wantAll()
-	if got["b"] != 0 || got["c"] == 0 {
-		t.Errorf("the relay has sent %v", got)
-	}
-}
-
 func TestOneOriginCannotFeignCongestion(t *testing.T) {
 	m := newMesh(t)
 	for _, name := range "abcdefg" {

@@ -76,6 +76,7 @@ const (
 	DomainHeader   Domain = "grapevine header 1\x00"
 	DomainRecord   Domain = "grapevine member record 1\x00"
 	DomainTags     Domain = "grapevine member tags 1\x00"
+	DomainManifest Domain = "grapevine manifest 1\x00"
 	DomainEvidence Domain = "grapevine evidence 1\x00"
 
 	DomainSeal              Domain = "grapevine seal 1\x00"

@@ -13,6 +13,10 @@ import (
 
 // onSliceMessage passes a message about slices to the core.
 func (f *inflow) onSliceMessage(from wire.PeerID, m message.Message) {
+	if r, ok := m.(*message.Relaying); ok && f.host != nil {
+		f.host.SetPaused(from, r.Behind)
+	}
+
 	f.publisher.with(func(c *txroute.Core, now time.Time) {
 		c.OnSliceMessage(now, from, m)
 		if _, isReady := c.NextBatch(); isReady {

@@ -18,6 +18,8 @@ type Progress struct {
 	// Confirmed is the greatest height up to Target that most neighbours claim, or zero if most are not ahead. Only this height makes other
 	// work wait for new blocks, since a single neighbour can renew a false claim for ever.
 	Confirmed uint64
+	// Behind is set while this peer gets its blocks by catch-up alone, and wants no transactions or shards pushed to it.
+	Behind bool
 	// NextBlockLost is set if those who claim to have the next block have not sent it for a long time: see FirstAvailable.
 	NextBlockLost bool
 	// Uncorroborated is set if this peer is behind according to a minority alone. Their claims may begin a search, but prove no failure.
@@ -35,6 +37,7 @@ type Progress struct {
 // Progress returns how far this peer has caught up.
 func (e *Engine) Progress() Progress {
 	p := Progress{Target: e.target, Claimed: e.claimed, Confirmed: e.confirmed, NextBlockLost: e.nextLost, BackfillStalled: e.stalled}
+	p.Behind = e.standing.isBehind
 	p.Uncorroborated = e.nextLost && !e.most(e.isAhead)
 	if s := e.snapshot; s != nil && (s.complete || s.waiting && (!s.isNewBase || e.most(e.isAhead))) {
 		p.Joining, p.Snapshot, p.Installing = true, s.requested, s.complete

@@ -153,11 +153,14 @@ func txsKind(n protowire.Number, l block.Limits) kind {
 	case 4:
 		return kind{protobuf(decodeRoutes), []wire.FieldRule{bytesField(1, routeSize*MaxRoutes)}}
 	case 5:
-		return kind{protobuf(decodeManifest), []wire.FieldRule{varint(1, maxSliceNumber), varint(2, PayloadBytes+uint64(l.MaxTxBytes)), bytesField(3, 8*MaxSlices)}}
+		return kind{protobuf(decodeManifest), []wire.FieldRule{
+			varint(1, maxSliceNumber), varint(2, PayloadBytes+uint64(l.MaxTxBytes)), bytesField(3, 8*MaxSlices),
+			bytesField(4, maxPeerID), bytesField(5, uint64(len(block.Signature{}))),
+		}}
 	case 6:
 		return kind{protobuf(decodeSlice), []wire.FieldRule{fixed64(1), varint(2, maxSliceNumber), fixed64(3), bytesField(4, MaxSliceBytes), boolean(5)}}
 	case 7:
-		return kind{protobuf(decodeRelaying), []wire.FieldRule{boolean(1), boolean(2)}}
+		return kind{protobuf(decodeRelaying), []wire.FieldRule{boolean(1), boolean(2), boolean(3), varint(4, math.MaxInt32), varint(5, math.MaxInt32)}}
 	}
 	return kind{}
 }

@@ -2139,9 +2139,11 @@ func (x *Routes) GetList() []byte {
 // Manifest describes a batch whose slices come through relays; since protocol version 20, like the next three messages.
 type Manifest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`    // the number of the first slice
-	Size          uint32                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`      // of the batch
-	Digests       []byte                 `protobuf:"bytes,3,opt,name=digests,proto3" json:"digests,omitempty"` // 8 bytes for each slice
+	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`        // the number of the first slice
+	Size          uint32                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`          // of the batch
+	Digests       []byte                 `protobuf:"bytes,3,opt,name=digests,proto3" json:"digests,omitempty"`     // 8 bytes for each slice
+	Origin        []byte                 `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`       // the origin's peer ID as text, if hubs are to carry the manifest; since version 22
+	Signature     []byte                 `protobuf:"bytes,5,opt,name=signature,proto3" json:"signature,omitempty"` // then the origin's, of the other fields
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2193,6 +2195,20 @@ func (x *Manifest) GetSize() uint32 {
 func (x *Manifest) GetDigests() []byte {
 	if x != nil {
 		return x.Digests
+	}
+	return nil
+}
+
+func (x *Manifest) GetOrigin() []byte {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *Manifest) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
 	}
 	return nil
 }
@@ -2323,7 +2339,10 @@ func (x *GetSlices) GetNumbers() []byte {
 type Relaying struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Declined      bool                   `protobuf:"varint,1,opt,name=declined,proto3" json:"declined,omitempty"`
-	Paused        bool                   `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"` // the sender catches up, and wants neither manifests nor slices
+	Paused        bool                   `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"`       // the sender catches up, and wants neither manifests nor slices
+	Behind        bool                   `protobuf:"varint,3,opt,name=behind,proto3" json:"behind,omitempty"`       // it wants no transactions or shards pushed to it; since version 22, like the next fields
+	Unreached     uint32                 `protobuf:"varint,4,opt,name=unreached,proto3" json:"unreached,omitempty"` // the number of members that are not its neighbours
+	Hubs          uint32                 `protobuf:"varint,5,opt,name=hubs,proto3" json:"hubs,omitempty"`           // the number of hubs that it knows
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2370,6 +2389,27 @@ func (x *Relaying) GetPaused() bool {
 		return x.Paused
 	}
 	return false
+}
+
+func (x *Relaying) GetBehind() bool {
+	if x != nil {
+		return x.Behind
+	}
+	return false
+}
+
+func (x *Relaying) GetUnreached() uint32 {
+	if x != nil {
+		return x.Unreached
+	}
+	return 0
+}
+
+func (x *Relaying) GetHubs() uint32 {
+	if x != nil {
+		return x.Hubs
+	}
+	return 0
 }
 
 // Pool is the content of a frame of the transactions lane.
@@ -2702,11 +2742,13 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\borderers\x18\x03 \x01(\fR\borderers\x12\"\n" +
 	"\fpredecessors\x18\x04 \x01(\fR\fpredecessors\"\x1c\n" +
 	"\x06Routes\x12\x12\n" +
-	"\x04list\x18\x01 \x01(\fR\x04list\"N\n" +
+	"\x04list\x18\x01 \x01(\fR\x04list\"\x84\x01\n" +
 	"\bManifest\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\rR\x04size\x12\x18\n" +
-	"\adigests\x18\x03 \x01(\fR\adigests\"u\n" +
+	"\adigests\x18\x03 \x01(\fR\adigests\x12\x16\n" +
+	"\x06origin\x18\x04 \x01(\fR\x06origin\x12\x1c\n" +
+	"\tsignature\x18\x05 \x01(\fR\tsignature\"u\n" +
 	"\x05Slice\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -2714,10 +2756,13 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x14\n" +
 	"\x05relay\x18\x05 \x01(\bR\x05relay\"%\n" +
 	"\tGetSlices\x12\x18\n" +
-	"\anumbers\x18\x01 \x01(\fR\anumbers\">\n" +
+	"\anumbers\x18\x01 \x01(\fR\anumbers\"\x88\x01\n" +
 	"\bRelaying\x12\x1a\n" +
 	"\bdeclined\x18\x01 \x01(\bR\bdeclined\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x9c\x03\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\x12\x16\n" +
+	"\x06behind\x18\x03 \x01(\bR\x06behind\x12\x1c\n" +
+	"\tunreached\x18\x04 \x01(\rR\tunreached\x12\x12\n" +
+	"\x04hubs\x18\x05 \x01(\rR\x04hubs\"\x9c\x03\n" +
 	"\x04Pool\x12?\n" +
 	"\tinventory\x18\x01 \x01(\v2\x1f.grapevine.message.v1.InventoryH\x00R\tinventory\x120\n" +
 	"\x04want\x18\x02 \x01(\v2\x1a.grapevine.message.v1.WantH\x00R\x04want\x12-\n" +

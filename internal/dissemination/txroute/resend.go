@@ -34,7 +34,7 @@ func (c *Core) unserved(now time.Time) (due ordererSet) {
 	c.resendAt = time.Time{}
 
 	// The transactions of a peer that is behind may be committed. They leave only if a later one needs them.
-	if c.table.isBehind && !deadline.Due(c.batcher.Deadline(), now) {
+	if c.table.isPaused() && !deadline.Due(c.batcher.Deadline(), now) {
 		return 0
 	}
 

@@ -98,7 +98,7 @@ func (c *Core) continueRetry(now time.Time) {
 	c.scheduleRetry(now)
 
 	bytes := message.Size(&message.Txs{Txs: r.batch()})
-	if !c.table.isBehind && c.direct.spend(now, bytes) {
+	if !c.table.isPaused() && c.direct.spend(now, bytes) {
 		c.sendRetry()
 	}
 }

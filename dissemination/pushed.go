@@ -111,7 +111,7 @@ func (f *inflow) run(ctx context.Context) error {
 		}
 		for _, r := range group {
 			if r.err != nil {
-				f.charge(r.from, r.err)
+				f.charge(r.answerable(), r.err)
 			}
 		}
 	}

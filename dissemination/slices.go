@@ -2,14 +2,37 @@ package dissemination
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/dissemination/message"
 	"grapevine/internal/dissemination/txroute"
 	"grapevine/internal/dissemination/txslice"
+	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
+
+// onManifest verifies the signature of a manifest that has one, and passes it to the core.
+func (d *Driver) onManifest(from wire.PeerID, m *message.Manifest) error {
+	if m.Origin != "" {
+		rules := d.cfg.Ledger.State().Rules()
+		key, err := p2p.KeyFromPeerID(m.Origin)
+		isCanonical := err == nil && p2p.PeerIDFromKey(key) == m.Origin
+		if !isCanonical || !sig.Verify(key, block.DomainManifest, rules.Network, m.SignedBytes(), m.Signature) {
+			return errors.New("a manifest that its origin has not signed")
+		}
+		if !rules.Admits(key) {
+			return nil // the neighbour may be at another height
+		}
+	}
+
+	d.peers.awaitAdded(from)
+	d.inflow.onSliceMessage(from, m)
+	return nil
+}
 
 // onSliceMessage passes a message about slices to the core.
 func (f *inflow) onSliceMessage(from wire.PeerID, m message.Message) {
@@ -59,7 +82,9 @@ func (f *inflow) queueBatch(b txslice.Batch) {
 		f.charge(b.Origin, fmt.Errorf("a sliced batch: %w", err))
 		return
 	}
-	f.queue(&receivedTxs{from: b.Origin, txs: txs, sliced: &b})
+
+	// A hub could invent origins, so what it carries has no share of the pool of its own.
+	f.queue(&receivedTxs{from: b.From, txs: txs, sliced: &b, isSecondHand: b.From != b.Origin})
 }
 
 // sliceWait returns how long a new block waits for sliced transactions.

@@ -305,6 +305,7 @@ func (n *Node) openDriver() error {
 	protocol.FullMeshMax = cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)
 	n.driver = dissemination.New(dissemination.Config{
 		Self:      n.host.ID(),
+		Key:       n.cfg.Key,
 		Ledger:    n.ledger,
 		Pool:      n.pool,
 		Host:      n.host,

@@ -20,7 +20,7 @@ func (t *txDriver) joinSlices(w *world) {
 			return
 		}
 
-		pushed := pushedTxs{from: w.peer(batch.Origin), Txs: batch.Txs}
+		pushed := pushedTxs{from: w.peer(batch.From), Txs: batch.Txs}
 		if batch.Txs == nil {
 			pushed.Txs = &message.Txs{Txs: w.users.join(batch.Slices), Pushed: true}
 			pushed.sliced = &batch

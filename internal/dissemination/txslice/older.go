@@ -17,11 +17,23 @@ func (c *Core) Hold(from wire.PeerID, m *message.Txs) bool {
 		return false
 	}
 	s := c.streamOf(from)
-	if s == nil || len(s.batches) == 0 {
+	if s == nil || len(s.inOrder)+len(s.ready) == 0 {
 		return false
 	}
 
 	cost := max(message.Size(m), SliceBytes) + len(m.Txs)*overhead
-	c.add(s, &heldBatch{Batch: Batch{Origin: from, Txs: m}, cost: cost})
+	if b := (&heldBatch{Batch: Batch{Origin: from, From: from, Txs: m}}); c.charge(b, cost) {
+		s.inOrder = append(s.inOrder, b)
+		s.advanceInOrder()
+	}
 	return true
+}
+
+// advanceInOrder makes an older origin's batches ready, up to the first incomplete one.
+func (s *stream) advanceInOrder() {
+	for len(s.inOrder) > 0 && s.inOrder[0].missing == 0 {
+		s.ready = append(s.ready, s.inOrder[0])
+		s.inOrder[0] = nil
+		s.inOrder = s.inOrder[1:]
+	}
 }

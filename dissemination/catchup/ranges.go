@@ -37,13 +37,13 @@ func (e *Engine) requestRanges(now time.Time, w wanted, open []*request, order [
 	}
 	free := missing(w.first, w.last, w.received, open)
 	if e.isAwaited != nil && !e.standing.isBehind {
-		free = slices.DeleteFunc(free, func(h uint64) bool { return h > e.standing.seamEnd && e.isAwaited(now, h) })
+		free = slices.DeleteFunc(free, func(h uint64) bool { return e.isAwaited(now, h) })
 	}
 	share := min(e.rangeBlocks(), uint64(max(len(free)/len(order), minRangeBlocks))) // so that a short gap is distributed
 	if e.meanBytes > 0 && !w.onlyIDs {                                               // no neighbour holds more heights than its answer can have
 		share = min(share, uint64(max(MaxBytes/e.meanBytes, 1)))
 	}
-	if w.first > e.tip && (e.isSoleWay() || e.confirmed > 0) {
+	if w.first > e.tip && e.standing.isBehind {
 		share = min(share, e.evenShare(max(e.target, w.last)-e.tip))
 	}
 	for _, n := range order {
@@ -101,7 +101,7 @@ func (e *Engine) send(now time.Time, n *neighbour, m *message.GetRange) {
 	e.idle = false
 	m.RequestID = e.lastRequestID
 	n.request = &request{
-		id: m.RequestID, from: m.From, to: m.Upto, next: m.From, snapshot: m.Snapshot, txIDs: m.TxIDs, old: m.Upto <= e.tip, isSole: e.isSoleWay(),
+		id: m.RequestID, from: m.From, to: m.Upto, next: m.From, snapshot: m.Snapshot, txIDs: m.TxIDs, old: m.Upto <= e.tip, isSole: e.standing.isBehind,
 		sent: now, lastChunkAt: now, timeout: e.timeout, deadline: now.Add(e.timeout), checkAt: now.Add(maxHold),
 	}
 	if m.Snapshot { // the answer counts as one block, at the snapshot's height

@@ -160,7 +160,7 @@ func txsKind(n protowire.Number, l block.Limits) kind {
 	case 6:
 		return kind{protobuf(decodeSlice), []wire.FieldRule{fixed64(1), varint(2, maxSliceNumber), fixed64(3), bytesField(4, MaxSliceBytes), boolean(5)}}
 	case 7:
-		return kind{protobuf(decodeRelaying), []wire.FieldRule{boolean(1), boolean(2), boolean(3), varint(4, math.MaxInt32), varint(5, math.MaxInt32)}}
+		return kind{protobuf(decodeRelaying), []wire.FieldRule{boolean(1), boolean(2), boolean(3), varint(4, math.MaxInt32), varint(5, math.MaxInt32), boolean(6)}}
 	}
 	return kind{}
 }

@@ -2343,6 +2343,7 @@ type Relaying struct {
 	Behind        bool                   `protobuf:"varint,3,opt,name=behind,proto3" json:"behind,omitempty"`       // it wants no transactions or shards pushed to it; since version 22, like the next fields
 	Unreached     uint32                 `protobuf:"varint,4,opt,name=unreached,proto3" json:"unreached,omitempty"` // the number of members that are not its neighbours
 	Hubs          uint32                 `protobuf:"varint,5,opt,name=hubs,proto3" json:"hubs,omitempty"`           // the number of hubs that it knows
+	Busy          bool                   `protobuf:"varint,6,opt,name=busy,proto3" json:"busy,omitempty"`           // the slices that it relays queue at its uplink
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2410,6 +2411,13 @@ func (x *Relaying) GetHubs() uint32 {
 		return x.Hubs
 	}
 	return 0
+}
+
+func (x *Relaying) GetBusy() bool {
+	if x != nil {
+		return x.Busy
+	}
+	return false
 }
 
 // Pool is the content of a frame of the transactions lane.
@@ -2756,13 +2764,14 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x14\n" +
 	"\x05relay\x18\x05 \x01(\bR\x05relay\"%\n" +
 	"\tGetSlices\x12\x18\n" +
-	"\anumbers\x18\x01 \x01(\fR\anumbers\"\x88\x01\n" +
+	"\anumbers\x18\x01 \x01(\fR\anumbers\"\x9c\x01\n" +
 	"\bRelaying\x12\x1a\n" +
 	"\bdeclined\x18\x01 \x01(\bR\bdeclined\x12\x16\n" +
 	"\x06paused\x18\x02 \x01(\bR\x06paused\x12\x16\n" +
 	"\x06behind\x18\x03 \x01(\bR\x06behind\x12\x1c\n" +
 	"\tunreached\x18\x04 \x01(\rR\tunreached\x12\x12\n" +
-	"\x04hubs\x18\x05 \x01(\rR\x04hubs\"\x9c\x03\n" +
+	"\x04hubs\x18\x05 \x01(\rR\x04hubs\x12\x12\n" +
+	"\x04busy\x18\x06 \x01(\bR\x04busy\"\x9c\x03\n" +
 	"\x04Pool\x12?\n" +
 	"\tinventory\x18\x01 \x01(\v2\x1f.grapevine.message.v1.InventoryH\x00R\tinventory\x120\n" +
 	"\x04want\x18\x02 \x01(\v2\x1a.grapevine.message.v1.WantH\x00R\x04want\x12-\n" +

@@ -75,7 +75,8 @@ func TestSubmissionsWaitLessDuringOverload(t *testing.T) {
 			d.settle()
 		}
 		submit()
-		d.driver.admission.overflowed() // ends slow start, in which a queue is no overload
+		a := d.driver.admission
+		a.with(func(now time.Time) { a.throttle.Congested(now, all) }) // ends slow start, in which a queue is no overload
 		d.reportCommit()
 		submit()                             // has to wait for the first one
 		time.Sleep(2 * txpace.OverloadAfter) // virtual

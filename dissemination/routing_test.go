@@ -64,8 +64,8 @@ func TestRelayForwardsAllValidTxs(t *testing.T) {
 	})
 }
 
-// A routed transaction is left to its block. If there is none, gossip and reconciliation spread it.
-func TestRoutedTxFallsBackToGossip(t *testing.T) {
+// A routed transaction is left to its block. If there is none, reconciliation spreads it, and gossip does not.
+func TestOverdueRoutedTxIsReconciled(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		d.joinLargeNetwork()
 		list := d.txs(2)
@@ -84,15 +84,15 @@ func TestRoutedTxFallsBackToGossip(t *testing.T) {
 		}
 		time.Sleep(time.Second) // virtual
 		d.settle()
-		if fellBack := d.driver.publisher.stats().FellBack; d.published.Load() != 1 || fellBack != 1 || listed() != 1 {
-			t.Errorf("published %d batches with %d transactions, want the one that is not committed", d.published.Load(), fellBack)
+		if d.published.Load() != 0 || listed() != 1 {
+			t.Errorf("published %d batches, and lists %d transactions, want 0 and 1", d.published.Load(), listed())
 		}
 		d.wantNoCharge()
 	})
 }
 
 // A faulty orderer can sign a header that no block follows. The time until other blocks are committed then says nothing about blocks.
-func TestHeaderWithoutBlockDoesNotDelayFallback(t *testing.T) {
+func TestHeaderWithoutBlockDoesNotDelayRetries(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		d.joinLargeNetwork()
 		list := d.txs(2)
@@ -101,11 +101,13 @@ func TestHeaderWithoutBlockDoesNotDelayFallback(t *testing.T) {
 		time.Sleep(time.Minute) // virtual
 		d.receive("a", announce(d.block(list[:1])))
 		time.Sleep(3 * time.Second) // virtual
-		d.pool.Offer(time.Now(), list[1:])
-		d.driver.Publish(list[1:])
-		time.Sleep(1100 * time.Millisecond) // virtual
-		if d.settle(); d.ledger.Tip().Height != 1 || d.published.Load() != 1 {
-			t.Errorf("%d batches were gossiped at height %d, want one after a second", d.published.Load(), d.ledger.Tip().Height)
+		if _, err := d.pool.SubmitAndSend(time.Now(), list[1:], false, d.driver.Publish); err != nil {
+			t.Fatal(err)
+		}
+		d.settle()
+		time.Sleep(2100 * time.Millisecond) // virtual
+		if retries := find[*message.Txs](d.settle(), ""); d.ledger.Tip().Height != 1 || len(retries) != 1 {
+			t.Errorf("%d retries at height %d, want one after two time-outs", len(retries), d.ledger.Tip().Height)
 		}
 	})
 }

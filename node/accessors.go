@@ -148,6 +148,9 @@ func (n *Node) readyWithoutApp() error {
 	if err := n.catchup.notCaughtUp(); err != nil {
 		return err
 	}
+	if err := n.catchup.cannotVoteYet(); err != nil {
+		return err
+	}
 	if !n.rules().Admits(n.key) && n.ledger.State().Removed(n.key) { // a peer that doubts its own rules may have dialled it
 		return n.catchup.explain(fmt.Errorf("the block at height %d has removed this peer from the network; it takes part again once an administrator has added %s", n.ledger.State().AdmittedUntil(n.key), n.ID()))
 	}

@@ -39,6 +39,7 @@ type catchupWatch struct {
 	whyStranded func() error
 
 	caughtUp    atomic.Bool               // see notCaughtUp
+	hasRejoined atomic.Bool               // see cannotVoteYet
 	connectedAt atomic.Pointer[time.Time] // when this node first had a neighbour; nil: it has had none
 	start       atomic.Pointer[heightAt]  // where it began to fetch consecutive blocks; nil: not known yet
 	grown       atomic.Pointer[heightAt]  // the ledger's tip, and since when this node has waited for the next block

@@ -43,7 +43,7 @@ func (e *Engine) requestRanges(now time.Time, w wanted, open []*request, order [
 	if e.meanBytes > 0 && !w.onlyIDs {                                               // no neighbour holds more heights than its answer can have
 		share = min(share, uint64(max(MaxBytes/e.meanBytes, 1)))
 	}
-	if w.first > e.tip && e.standing.isBehind {
+	if w.first > e.tip && e.standing.isBehind && e.meanBytes > 0 {
 		share = min(share, e.evenShare(max(e.target, w.last)-e.tip))
 	}
 	for _, n := range order {

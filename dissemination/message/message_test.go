@@ -99,6 +99,9 @@ func samples() []Message {
 		withDigest(&Slice{Origin: 1, Number: 7}),
 		&GetSlices{Numbers: []uint64{7, 9}},
 		&Relaying{Declined: true, Paused: true},
+		&Relaying{Behind: true, Unreached: 300, Hubs: 4, Busy: true},
+		&Manifest{First: 7, Bytes: 30, Digests: []uint64{9}, Origin: "origin", Signature: block.Signature{1}},
+		&Txs{Txs: []*block.Tx{txs[0].WithPredecessor(block.ID{1}), txs[1].WithPredecessor(txs[0].ID()), txs[0]}},
 		&Relaying{},
 	}
 }

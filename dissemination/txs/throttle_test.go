@@ -125,24 +125,12 @@ func TestThrottleShrinksWhilePeersFallBehind(t *testing.T) {
 	}
 }
 
-// The first transactions after a pause do not find the orderer unavailable. Nor does a peer that is behind the orderer, and so commits
-// no blocks for a while.
-func TestThrottleDoesNotGrowWhileTheOrdererIsAvailable(t *testing.T) {
+func TestThrottleDoesNotGrowWithoutCommits(t *testing.T) {
 	a := NewThrottle(start)
-	a.Fits(at(60_000), 1, 0)
-	for ms := 100; ms <= 5000; ms += 100 {
-		a.Fits(at(60_000+ms), 1, initialWindow)
-	}
-	if a.window > 2*initialWindow {
-		t.Errorf("five seconds after a pause the window is %.0f, want at most %d", a.window, 2*initialWindow)
-	}
-	before := a.window
-	for ms := 500; ms < 9000; ms += 500 {
-		a.Behind(at(65_000+ms), time.Duration(ms)*time.Millisecond)
-		a.Fits(at(65_000+ms), 1, initialWindow)
-	}
-	if a.window > before {
-		t.Errorf("while this peer fell behind the window grew from %.0f to %.0f", before, a.window)
+	for s := range 60 {
+		if a.Fits(at(1000*s), 1, initialWindow) {
+			t.Fatalf("after %d s without a block the window is %.0f", s, a.window)
+		}
 	}
 }
 
@@ -157,7 +145,6 @@ func TestThrottleHalvesWhenQueuesOverflow(t *testing.T) {
 }
 
 // The window grows while it is used. Until the first decrease it grows by the committed bytes, and after that slowly.
-// It grows fast while the orderer is unavailable and there are no blocks.
 func TestThrottleGrowsWhileItIsUsed(t *testing.T) {
 	a := NewThrottle(start)
 	a.Committed(at(1000), 1000, time.Second)
@@ -173,7 +160,7 @@ func TestThrottleGrowsWhileItIsUsed(t *testing.T) {
 	a.Queued(at(30_000), 2*maxQueueing, maxQueueing)
 	cut := a.window
 	for s := range 120 {
-		a.Committed(at(31_000+1000*s), 1000+initialWindow, time.Second)
+		a.Committed(at(31_000+1000*s), a.committed+uint64(a.window), time.Second)
 		a.Fits(at(31_000+1000*s), 1, maxWindow)
 		if s == 9 && (a.window < 1.3*cut || a.window > 3*cut) {
 			t.Errorf("in ten seconds a window of %.0f grew to %.0f", cut, a.window)
@@ -181,13 +168,6 @@ func TestThrottleGrowsWhileItIsUsed(t *testing.T) {
 	}
 	if a.window != maxWindow {
 		t.Errorf("in two minutes the window grew to %.0f, want %d", a.window, maxWindow)
-	}
-	a = NewThrottle(start)
-	for s := range 9 {
-		a.Fits(at(1000*s), 1, maxWindow)
-	}
-	if a.window < 8*initialWindow {
-		t.Errorf("after nine seconds without a block the window is %.0f, want at least %d", a.window, 8*initialWindow)
 	}
 }
 
@@ -241,7 +221,6 @@ func TestSteadyLoadDoesNotKeepTheWindowSmall(t *testing.T) {
 	a := NewThrottle(start)
 	a.Congested(at(1000), inFlight)
 	for ms := 1000; ms <= 13_000; ms += 100 {
-		a.Progressed(at(ms))
 		a.Fits(at(ms), 1000, inFlight)
 	}
 

@@ -19,7 +19,7 @@ func TestQueueIsNoOverloadInSlowStart(t *testing.T) {
 		t.Error("a gateway of a large network refuses its clients before its window could grow")
 	}
 
-	throttle.Overflowed(now)
+	throttle.Congested(now, 1<<20)
 	now = now.Add(2 * OverloadAfter)
 	p.SetWaiting(now, throttle, 10)
 	if !p.Refuses(now, throttle, request, 10*request) || p.MaxWait(now) != OverloadWait {

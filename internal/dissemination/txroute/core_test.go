@@ -11,6 +11,9 @@ import (
 	"grapevine/p2p/wire"
 )
 
+// retriedAfter is the longest time until the first retry: a transaction has to be pending at two looks.
+const retriedAfter = 2 * minTimeout
+
 var toA = []uint64{message.ShortPeerID("A")}
 
 func TestTxTakesTheFewestHops(t *testing.T) {
@@ -155,22 +158,21 @@ func TestFaultyRelayIsAvoided(t *testing.T) {
 				n.deliver("x", neighbour.id, &message.Routes{})
 			}
 			n.load("a", 4*time.Second)
-			before := n.peers["a"].Stats()
-			n.load("a", 4*time.Second)
-			n.wantCommitted(2*minTimeout + 5*delay)
-			if got := n.peers["a"].Stats(); got.FellBack != before.FellBack || got.FellBack == 0 || got.Routed != 80 {
-				t.Errorf("counts %+v, and %+v after four seconds: want all routed, and only early ones gossiped", got, before)
+			last := n.load("a", 4*time.Second)
+			n.wantCommitted(retriedAfter + 7*delay)
+			if n.latency[last] > 7*delay {
+				t.Errorf("the last transaction took %v, want it routed around the relay", n.latency[last])
 			}
 		})
 	}
 }
 
-func TestDroppedTxIsGossipedAfterASecond(t *testing.T) {
+func TestDroppedTxIsRetried(t *testing.T) {
 	n := newNet(t, "ab", "bA", "ac", "cA")
 	n.nextHop("a").hold = drop
 	n.load("a", 2*time.Second)
-	n.wantCommitted(minTimeout + 5*delay)
-	n.wantStats("a", Stats{Routed: 20, FellBack: 10})
+	n.wantCommitted(retriedAfter + 5*delay)
+	n.wantStats("a", Stats{Routed: 20})
 }
 
 // A relay that delays each transaction a little more than the last would otherwise stretch the time-out to its maximum.
@@ -191,36 +193,19 @@ func TestLoopEndsAtItsFirstRepetition(t *testing.T) {
 	}
 	n.peers["a"].lie = []message.Route{}
 	n.submit("a")
-	if n.wantCommitted(minTimeout + 5*delay); n.copies != 3 {
+	if n.run(minTimeout); n.copies != 3 {
 		t.Errorf("%d messages, want 3", n.copies)
-	}
-}
-
-// If all ways fail, transactions are gossiped without a wait, and routed again later.
-func TestRoutingIsSuspendedAndResumed(t *testing.T) {
-	n := newNet(t, "aA")
-	n.peers["A"].hold = drop
-	n.load("a", 8*time.Second)
-	last := n.submit("a")
-	if n.wantCommitted(4*minTimeout + 5*delay); n.latency[last] > 5*delay {
-		t.Errorf("the last transaction took %v, want it gossiped at once", n.latency[last])
-	}
-	n.peers["A"].hold = nil
-	n.run(suspension)
-	last = n.submit("a")
-	if n.run(time.Second); !n.peers["A"].pool[last] || n.latency[last] > 3*delay+ms {
-		t.Errorf("after the suspension a transaction took %v, want it routed", n.latency[last])
 	}
 }
 
 func TestLostRouteIsNotWaitedFor(t *testing.T) {
 	n := newNet(t, "ab", "bc", "ca", "bA")
-	n.censors = true
 	n.submit("a")
-	n.run(delay)
+	n.peers["a"].Tick(n.now)
+	n.peers["a"].Effects() // lost with the connection
 	n.peers["a"].PeerDown(n.now, "b")
 	n.peers["b"].PeerDown(n.now, "a")
-	n.wantStats("a", Stats{Routed: 1, FellBack: 1})
+	n.wantCommitted(6 * delay)
 
 	n.peers["b"].PeerDown(n.now, "A") // the remaining peers count up until they have no route
 	n.run(2 * time.Second)
@@ -251,7 +236,7 @@ func TestOverloadCausesNoGossip(t *testing.T) {
 		n.queueing = 1500 * ms
 		n.load("a", 20*time.Second)
 		n.wantCommitted(2 * time.Second)
-		n.wantStats("a", Stats{Routed: 200, FellBack: 10})
+		n.wantStats("a", Stats{Routed: 200})
 	})
 	t.Run("a block is slow", func(t *testing.T) {
 		n := newNet(t, "ab", "bA")
@@ -371,20 +356,16 @@ func TestRelayGathersTxs(t *testing.T) {
 	}
 }
 
-// A burst takes several relays, but each sender's transactions only one, since they could otherwise overtake each other.
 func TestBurstTakesSeveralRelays(t *testing.T) {
-	for senders, want := range map[string]uint64{"aaaa": 4, "abbb": 1, "abcd": 2} {
-		n := newNet(t, "ab", "bA", "ac", "cA", "ad", "de", "eA")
-		for i, sender := range []byte(senders) {
-			fields := block.TxFields{Sender: block.PublicKey{sender}, Nonce: uint64(i), Expiry: 1, Payload: make([]byte, txs.BatchBytes)}
-			n.peers["a"].Submit(n.now, []*block.Tx{fields.WithSignature(block.Signature{})})
-		}
-		n.run(time.Second)
-		if got := n.nextHop("a").Stats().Relayed; got != want || len(n.latency) != 4 || len(n.peers["a"].flights.lastOf) > 0 {
-			t.Errorf("senders %s: the next hop has relayed %d, want %d; %d of 4 are committed", senders, got, want, len(n.latency))
-		}
-		n.wantStats("d", Stats{})
+	n := newNet(t, "ab", "bA", "ac", "cA", "ad", "de", "eA")
+	for i := range 4 {
+		n.peers["a"].Submit(n.now, []*block.Tx{testTx(i, txs.BatchBytes)})
 	}
+	n.run(time.Second)
+
+	n.wantStats("b", Stats{Relayed: 2})
+	n.wantStats("c", Stats{Relayed: 2})
+	n.wantStats("d", Stats{})
 }
 
 // A transaction that the pool has from its journal leaves as soon as the peer has a route and is not behind.
@@ -428,26 +409,23 @@ func TestNeighbourCannotStretchTheTimeout(t *testing.T) {
 					n.peers["a"].Committed(n.now, "A", uint64(i+1), list)
 				}
 			}
-			n.peers["x"].hold = drop
-			n.submit("a")
-			n.wantCommitted(minTimeout + 5*delay)
+			n.submitLost("a")
+			n.wantCommitted(retriedAfter + 5*delay)
 		})
 	}
 }
 
 func TestOnlyTheLeadersHeadersStretchTheTimeout(t *testing.T) {
 	n := newNet(t, "ax", "xA", "AB")
-	n.peers["x"].hold = drop
 	n.peers["a"].Announced(n.now, "B", 1)
-	n.submit("a")
-	n.wantCommitted(minTimeout + 5*delay)
+	n.submitLost("a")
+	n.wantCommitted(retriedAfter + 5*delay)
 
 	n = newNet(t, "ax", "xA", "AB")
-	n.peers["x"].hold = drop
 	n.peers["a"].Announced(n.now, "A", 1000)
 	n.run(time.Second)
 	n.leader = "B"
 	n.peers["a"].Committed(n.now, "B", 1, nil)
-	n.submit("a")
-	n.wantCommitted(minTimeout + 5*delay)
+	n.submitLost("a")
+	n.wantCommitted(retriedAfter + 6*delay)
 }

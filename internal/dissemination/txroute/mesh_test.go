@@ -26,10 +26,11 @@ const meshNeighbours = "ABcdefghij"
 func newMeshOrigin(older string) *meshOrigin {
 	o := &meshOrigin{now: time.Unix(1000, 0), queued: map[wire.PeerID]int{}}
 	o.Core = New(Config{
-		Self:       "a",
-		MeshDegree: 3,
-		Pending:    func() []*block.Tx { return o.pending },
-		Queued:     func(id wire.PeerID) int { return o.queued[id] },
+		Self:           "a",
+		MeshDegree:     3,
+		SignsManifests: true,
+		Pending:        func() []*block.Tx { return o.pending },
+		Queued:         func(id wire.PeerID) int { return o.queued[id] },
 	}, 1)
 
 	o.SetOrderers(o.now, []wire.PeerID{"A", "B"})
@@ -82,19 +83,6 @@ func TestWayOfABatchInAFullMesh(t *testing.T) {
 		if got := o.kindsTo("B"); o.Stats() != c.want || got != c.toOrderer {
 			t.Errorf("%s: counts %+v, and sends an orderer %q", c.name, o.Stats(), got)
 		}
-	}
-}
-
-// A busy sender always has a transaction under way. It must not stay on the slower way for that reason.
-func TestRoutedTransactionsAreSlicedBeforeLaterOnes(t *testing.T) {
-	o := newMeshOrigin("cd")
-	o.submit(txs.BatchBytes)
-	o.SupportsSlices(o.now, "c", delay, false)
-	o.Effects()
-
-	o.submit(txs.BatchBytes)
-	if got := o.kindsTo("e"); got != "manifest manifest" || o.IsRouted(o.pending[0].ID()) {
-		t.Errorf("a member gets %q", got)
 	}
 }
 
@@ -161,7 +149,6 @@ func TestHeldBatchTakesNoOtherWay(t *testing.T) {
 	for height := range uint64(5) {
 		o.now = o.now.Add(time.Second)
 		o.Committed(o.now, "A", height+1, nil)
-		o.Proposing(o.now, nil)
 		o.step()
 	}
 	if sent, age := o.Effects(), o.SettleAge(o.now, "A"); len(sent) > 0 || age < 5*time.Second {
@@ -197,5 +184,27 @@ func TestOriginWithoutALinkToARunningLeaderGossips(t *testing.T) {
 	o.submit(txs.BatchBytes)
 	if got := o.Stats(); got != (Stats{Sliced: 1, Gossiped: 1}) {
 		t.Errorf("counts %+v", got)
+	}
+}
+
+func TestEdgeSlicesEvenSmallBatches(t *testing.T) {
+	o := newMeshOrigin("")
+	o.SetKnownMembers(o.now, 30)
+	o.submit(250)
+	if got := o.Stats(); got != (Stats{Sliced: 1}) {
+		t.Errorf("counts %+v", got)
+	}
+}
+
+func TestOnlyMostRelaysCanHoldBatches(t *testing.T) {
+	for busy, wantHeld := range map[string]bool{"cdef": false, "cdefg": true} {
+		o := newMeshOrigin("")
+		for _, name := range busy {
+			o.OnSliceMessage(o.now, wire.PeerID(name), &message.Relaying{Busy: true})
+		}
+		o.submit(txs.BatchBytes)
+		if isHeld := o.HeldBytes() > 0; isHeld != wantHeld {
+			t.Errorf("%s are busy, and the batch is held: %v", busy, isHeld)
+		}
 	}
 }

@@ -37,6 +37,7 @@ type testNet struct {
 type testPeer struct {
 	*Core
 	pool map[block.ID]bool
+	own  []*block.Tx // of its clients
 	// hold returns for how long the peer holds back routed transactions that it receives; negative: for ever. Nil: not at all.
 	hold func() time.Duration
 	lie  []message.Route // advertised instead of its routes; nil: it is honest
@@ -52,7 +53,7 @@ func newNet(t *testing.T, links ...string) *testNet {
 	for _, l := range links {
 		for _, name := range l {
 			p := &testPeer{pool: map[block.ID]bool{}}
-			p.Core = New(Config{Self: wire.PeerID(name), MeshDegree: 3, Pending: func() []*block.Tx { return nil }}, uint64(name))
+			p.Core = New(Config{Self: wire.PeerID(name), MeshDegree: 3, Pending: func() []*block.Tx { return n.uncommitted(p.own) }}, uint64(name))
 			n.peers[wire.PeerID(name)] = p
 		}
 	}
@@ -71,6 +72,10 @@ func newNet(t *testing.T, links ...string) *testNet {
 	}
 	n.run(2 * time.Second)
 	return n
+}
+
+func (n *testNet) uncommitted(list []*block.Tx) []*block.Tx {
+	return slices.DeleteFunc(slices.Clone(list), func(t *block.Tx) bool { return n.latency[t.ID()] > 0 })
 }
 
 func (n *testNet) after(d time.Duration, fn func()) {
@@ -164,8 +169,16 @@ func (n *testNet) submit(at wire.PeerID) block.ID {
 	t := testTx(len(n.submitted), 250)
 	n.submitted[t.ID()] = n.now
 	n.addToPool(at, []*block.Tx{t})
+	n.peers[at].own = append(n.peers[at].own, t)
 	n.peers[at].Submit(n.now, []*block.Tx{t})
 	return t.ID()
+}
+
+// submitLost submits a transaction whose first copies are lost.
+func (n *testNet) submitLost(at wire.PeerID) {
+	n.submit(at)
+	n.peers[at].Tick(n.now)
+	n.peers[at].Effects()
 }
 
 // load submits ten transactions a second, and returns the last one.

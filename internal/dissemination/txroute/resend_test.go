@@ -38,7 +38,7 @@ func TestRetriesTakeEachNeighbour(t *testing.T) {
 	n.peers["a"].cfg.Pending = func() []*block.Tx { return []*block.Tx{testTx(0, 250)}[len(n.latency):] }
 	n.submit("a")
 	n.wantCommitted(2 * maxFlightAge)
-	if n.run(2 * maxFlightAge); !n.peers["a"].retryAt.IsZero() {
+	if n.run(2 * maxFlightAge); !n.peers["a"].retries.dueAt.IsZero() {
 		t.Error("the retries go on after the commit")
 	}
 }
@@ -132,7 +132,7 @@ func TestCommitsClockTheRetries(t *testing.T) {
 		}) {
 			t.Fatalf("no retry follows a commit, with %d transactions pending", len(pending))
 		}
-		if wait := a.retryAt.Sub(n.now); wait > minTimeout {
+		if wait := a.retries.dueAt.Sub(n.now); wait > minTimeout {
 			t.Fatalf("the next time-out is in %v, want at most %v", wait, minTimeout)
 		}
 		n.run(delay)

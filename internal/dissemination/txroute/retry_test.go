@@ -121,3 +121,31 @@ func TestCommitDoesNotChangeARetryThatIsNotSentYet(t *testing.T) {
 		}
 	}
 }
+
+func TestFalsePredecessorClosesNoWay(t *testing.T) {
+	n := newNet(t, "ab", "xb", "bA")
+	b, tx := n.peers["b"], testTx(0, 250)
+	asRetry := []uint64{retryMark, toA[0]}
+
+	b.OnRouted(n.now, "x", asRetry, []*block.Tx{tx.WithPredecessor(block.ID{1})})
+	if got := b.OnRouted(n.now, "a", asRetry, []*block.Tx{tx}); got != 1 {
+		t.Errorf("the origin's copy is forwarded %d times", got)
+	}
+
+	b.Committed(n.now, "A", 1, []*block.Tx{tx})
+	if left := len(b.flights.byKey) + len(b.flights.byID) + len(b.flights.used); left > 0 {
+		t.Errorf("%d entries remain after the commit", left)
+	}
+}
+
+func TestBlockIntervalIsNoFailureOfARoute(t *testing.T) {
+	n := newNet(t, "ab", "bA")
+	n.queueing = 10 * time.Second
+	n.peers["a"].SetBlockInterval(n.queueing)
+	n.submit("a")
+	n.wantCommitted(n.queueing + 5*delay)
+
+	if strikes := n.peers["a"].table.byID["b"].strikes; strikes > 0 || n.copies != 2 {
+		t.Errorf("%d strikes and %d messages, want 0 and 2", strikes, n.copies)
+	}
+}

@@ -17,7 +17,7 @@ func TestAnnouncedBytesTakeNoMemoryFromOthers(t *testing.T) {
 	for i := range 11 {
 		id := wire.PeerID(fmt.Sprint("silent", i))
 		m.peers[id] = &peer{Core: New(id, 0)}
-		l.PeerUp(id, delay)
+		l.PeerUp(id, delay, false)
 
 		next := uint64(0)
 		for count := 64; count > 0; {
@@ -45,7 +45,7 @@ func TestNothingRemainsOfOriginsThatHaveLeft(t *testing.T) {
 	l := m.peers[leader]
 	for i := range 1000 {
 		id := wire.PeerID(fmt.Sprint("passing", i))
-		l.PeerUp(id, delay)
+		l.PeerUp(id, delay, false)
 		l.Receive(m.now, id, &message.Manifest{Bytes: 1000, Digests: []uint64{1}})
 		l.Receive(m.now, id, &message.Slice{Origin: uint64(i), Data: []byte{1}})
 		l.PeerDown(m.now, id)

@@ -306,7 +306,7 @@ func TestOneOriginCannotFeignCongestion(t *testing.T) {
 		t.Error("the late slices of one origin count as congestion")
 	}
 
-	other := m.peers["h"].openStream("a")
+	other := m.peers["h"].openStream("a", "a")
 	other.received.add(m.now, SliceBytes)
 	other.lags.add(time.Second)
 	if !m.peers["h"].IsCongested(m.now) {

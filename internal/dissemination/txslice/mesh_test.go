@@ -147,12 +147,12 @@ func (m *mesh) pool(p *peer) {
 	}
 }
 
-// wantAll checks that every receiver has all transactions, in order.
+// wantAll checks that every receiver has each transaction once.
 func (m *mesh) wantAll(except ...wire.PeerID) {
 	m.t.Helper()
 	for _, id := range m.ids {
 		got := m.peers[id].pooled
-		isComplete := len(got) == int(m.nonce) && slices.IsSorted(got)
+		isComplete := len(got) == int(m.nonce) && len(slices.Compact(slices.Sorted(slices.Values(got)))) == len(got)
 		if id != origin && !slices.Contains(except, id) && !isComplete {
 			m.t.Errorf("%s has pooled %v, want 1 to %d", id, got, m.nonce)
 		}

@@ -5,15 +5,18 @@ import (
 	"time"
 )
 
-func TestBlocksThatAwaitSlicesAreNotRequested(t *testing.T) {
+func TestLivePeerRequestsNoBlocksThatAwaitSlices(t *testing.T) {
 	e := New(1, 100, nil)
 	e.SetAwaited(func(_ time.Time, height uint64) bool { return height > 120 })
-	e.PeerUp(at(0), "a", 130, 1)
+	e.PeerUp(at(0), "a", 101, 1)
 	e.PeerUp(at(0), "b", 130, 1)
 
 	if r := requests(e); len(r) != 1 || r[0].From != 101 || r[0].Upto != 120 {
 		t.Fatalf("requested %+v, want 101 to 120", r)
 	}
+
+	e.Accepted(at(1), 101)
+	e.PeerTip(at(1), "a", 120)
 	if !e.Brings(120) || e.Brings(121) {
 		t.Error("want only the requested blocks to need no repair")
 	}

@@ -12,6 +12,8 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/dissemination/message"
+	"grapevine/dissemination/message/messagepb"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 	"grapevine/p2p/wire/wirepb"
@@ -91,10 +93,19 @@ func (p *parser) addMessage(d decoded) {
 		if r, ok := m.Interface().(*wirepb.ProbeReply); ok && p.sign {
 			r.Signature = p.signProbeReply(r)
 		}
+		if r, ok := m.Interface().(*messagepb.Manifest); ok && p.sign && len(r.Origin) > 0 {
+			r.Signature = p.signManifest(r)
+		}
 	}}
 	for i := range m.Descriptor().Fields().Len() {
 		p.addProto(at, m, m.Descriptor().Fields().Get(i))
 	}
+}
+
+func (p *parser) signManifest(m *messagepb.Manifest) []byte {
+	head := message.Manifest{First: m.First, Bytes: int(m.Size)}
+	s := p.key.Sign(block.DomainManifest, p.network, append(head.SignedBytes(), m.Digests...))
+	return s[:]
 }
 
 func (p *parser) signProbeReply(r *wirepb.ProbeReply) []byte {

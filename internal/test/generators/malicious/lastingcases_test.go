@@ -41,7 +41,7 @@ const (
 	// larger transactions than the header declares.
 	signJunk = "sign junk"
 	// Every so often it sends Txs new transactions of Bytes from Count keys: directly, with Relay for the orderers, by Gossip, or as a HandOver.
-	// With a Type it sends them as slices: see slicedWays.
+	// With a Type it sends them as slices: see slicedWays. It may add one of the claims.
 	push = "push"
 	// Every so often it offers Count transactions, and answers a request after Lag with a single one.
 	holdSlot = "hold a slot"
@@ -69,6 +69,7 @@ type strategy struct {
 	Peers    []int  `json:",omitempty"` // the targets
 	Rotate   bool   `json:",omitempty"` // they take turns
 	Type     string `json:",omitempty"`
+	Claim    string `json:",omitempty"`
 	Count    int    `json:",omitempty"`
 	Txs      int    `json:",omitempty"`
 	Bytes    int    `json:",omitempty"`
@@ -156,6 +157,11 @@ func makeLastingCase(seed uint64) (setup, []strategy) {
 	}
 	if rng.IntN(5) == 0 {
 		p.addChanges()
+	}
+	for i, s := range p.strategies { // last, so that the saved seeds keep their other choices
+		if s.Do == push && rng.IntN(2) == 0 {
+			p.strategies[i].Claim = oneOf(rng, claims...)
+		}
 	}
 	return p.setup, p.strategies
 }

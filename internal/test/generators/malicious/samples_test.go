@@ -71,6 +71,9 @@ func (m *member) recordSamples(history []*chain.Checked) {
 	}
 	add(&message.GetSlices{Numbers: []uint64{1}})
 	add(&message.Relaying{Declined: true, Paused: true})
+	add(&message.Relaying{Behind: true, Unreached: 2, Hubs: 3, Busy: true})
+	add(signedManifest(manifest, keyOf(0), m.w.genesis.ID()))
+	add(&message.Txs{Txs: []*block.Tx{history[0].Block.Txs[0].WithPredecessor(block.ID{1})}, Pushed: true})
 
 	observer := observe.New(m.w.ids[0], 0, 1)
 	observer.PeerUp(m.w.ids[1])

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/dissemination/message"
+	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
@@ -23,7 +25,7 @@ var slicedWays = []string{slicesToRelays, slicesToTargets, hiddenManifest, repea
 // cutSlices returns the messages with which an origin sends a batch. First is the number of the first slice.
 func cutSlices(origin wire.PeerID, first uint64, batch []*block.Tx) (*message.Manifest, []message.Slice) {
 	const count = 8
-	data := message.PackTxs(batch)
+	data := message.PackBatch(batch)
 	manifest := &message.Manifest{First: first, Bytes: len(data), Digests: make([]uint64, count)}
 
 	list := make([]message.Slice, count)
@@ -36,9 +38,20 @@ func cutSlices(origin wire.PeerID, first uint64, batch []*block.Tx) (*message.Ma
 	return manifest, list
 }
 
+func signedManifest(m *message.Manifest, key sig.Key, network block.ID) *message.Manifest {
+	signed := *m
+	signed.Origin = p2p.PeerIDFromKey(key.Public())
+	signed.Signature = key.Sign(block.DomainManifest, network, m.SignedBytes())
+	return &signed
+}
+
 // pushSlices sends a batch in the way that the strategy's Type names.
 func (a *attack) pushSlices(batch []*block.Tx, targets []int) {
 	manifest, list := cutSlices(a.w.ids[0], uint64(time.Now().UnixMicro()), batch)
+	if a.Claim == anEdge {
+		manifest = signedManifest(manifest, keyOf(0), a.mutator.network)
+	}
+
 	all := peersFrom(1, len(a.w.ids))
 	if a.Type == hiddenManifest {
 		a.emit(manifest, targets...)

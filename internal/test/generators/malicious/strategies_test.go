@@ -175,6 +175,10 @@ func (a *attack) push() {
 	if slices.Sort(orderers); a.HandOver {
 		orderers = handOverRoute
 	}
+	if a.Claim == forgedPredecessors {
+		a.addWatcher(a.forgePredecessors)
+	}
+
 	var sliced []*block.Tx
 	a.repeat(func(targets []int) {
 		m := &message.Txs{Pushed: true, Orderers: orderers}
@@ -182,6 +186,8 @@ func (a *attack) push() {
 			k := a.rng.IntN(a.Count)
 			m.Txs = append(m.Txs, a.tx(sig.NewKey([32]byte{3, byte(k), byte(k >> 8), byte(k >> 16)}), a.rng.Uint64()))
 		}
+		a.makeClaim(m.Txs)
+
 		switch {
 		case a.Gossip:
 			_ = a.publish(message.Encode(m)) // fails if its own pool is full

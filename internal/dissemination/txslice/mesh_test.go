@@ -138,12 +138,14 @@ func (m *mesh) pool(p *peer) {
 		}
 
 		p.Release(b)
+		newBytes := 0
 		for _, t := range txs {
 			if !p.refusesTxs {
 				p.pooled = append(p.pooled, t.Nonce)
-				p.Accepted(b.Origin, t.Size())
+				newBytes += t.Size()
 			}
 		}
+		p.Accepted(b, newBytes)
 	}
 }
 

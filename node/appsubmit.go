@@ -22,7 +22,7 @@ const (
 	pieceBytes = 128 << 10
 )
 
-// appSubmission is a request whose transactions the application checks.
+// appSubmission is a request in a network with an application.
 type appSubmission struct {
 	node     *Node
 	intake   dissemination.Intake // a copy of the node's, which calls check
@@ -38,12 +38,17 @@ type appSubmission struct {
 // request whose checks take long holds little of the admission window. Blocks can also take its first pieces meanwhile,
 // which the application would otherwise have to recheck after each commit.
 func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
-	if n.app == nil {
-		return n.submitUnchecked(ctx, txs)
+	load := n.pressure.load()
+	involvesApp := n.app != nil || load.isLimited || load.isOverloaded
+	if !involvesApp {
+		return n.intake.Submit(ctx, txs)
 	}
 
 	s := &appSubmission{node: n, intake: *n.intake, accepted: map[*block.Tx]bool{}, room: maxRefusalBytes}
 	s.intake.CheckBatch = s.check
+	if n.app == nil {
+		s.intake.CheckBatch = s.checkLoad
+	}
 
 	all := make([]mempool.Verdict, len(txs))
 	for _, p := range pieces(txs) {
@@ -64,34 +69,40 @@ func (s *appSubmission) submitPiece(ctx context.Context, p piece) ([]mempool.Ver
 		return s.refuse(p), nil
 	}
 
-	// Only payloads wait for the application, and so count against the client's share.
-	hasPayloads := p.txs[0].Kind == block.KindPayload
-	s.release = func() {}
-	if hasPayloads {
-		release, err := s.node.shares.acquire(ctx, p.bytes)
-		if errors.Is(err, dissemination.ErrBusy) {
-			s.overload = &mempool.Verdict{Status: mempool.Refused, Err: err}
-			return s.refuse(p), nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		s.release = release
+	// Only payloads wait for the application.
+	if p.txs[0].Kind != block.KindPayload {
+		return s.intake.Submit(ctx, p.txs)
 	}
 
-	verdicts, err := s.intake.Submit(ctx, p.txs)
-	s.release() // in case Submit has not called check
-	s.node.reportRefusals(p.txs, verdicts, func(t *block.Tx) bool { return s.accepted[t] })
+	verdicts, err := s.submitPayloads(ctx, p)
+	if errors.Is(err, dissemination.ErrBusy) {
+		s.overload = &mempool.Verdict{Status: mempool.Refused, Err: err}
+		return s.refuse(p), nil
+	}
+	if i := slices.IndexFunc(verdicts, isOverload); i >= 0 {
+		s.overload = new(verdicts[i])
+	}
+	return verdicts, err
+}
+
+// submitPayloads submits a piece within the orderers' allowance and the client's share.
+func (s *appSubmission) submitPayloads(ctx context.Context, p piece) (verdicts []mempool.Verdict, err error) {
+	n := s.node
+	spent, err := n.pressure.awaitBudget(ctx, len(p.txs))
+	defer func() { n.pressure.settle(spent, verdicts) }()
 	if err != nil {
 		return nil, err
 	}
 
-	if hasPayloads {
-		if i := slices.IndexFunc(verdicts, isOverload); i >= 0 {
-			s.overload = new(verdicts[i])
-		}
+	s.release, err = n.shares.acquire(ctx, p.bytes)
+	if err != nil {
+		return nil, err
 	}
-	return verdicts, nil
+
+	verdicts, err = s.intake.Submit(ctx, p.txs)
+	s.release() // in case Submit has not called check
+	n.reportRefusals(p.txs, verdicts, func(t *block.Tx) bool { return s.accepted[t] })
+	return verdicts, err
 }
 
 // refuse returns the verdicts of a piece after an overload. A committed transaction is still reported as such.
@@ -107,17 +118,14 @@ func (s *appSubmission) refuse(p piece) []mempool.Verdict {
 	return verdicts
 }
 
-// submitUnchecked is submit for a node without an application. It too refuses payloads while the orderers'
-// applications are overloaded.
-func (n *Node) submitUnchecked(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
-	intake := *n.intake
-	intake.CheckBatch = func(_ context.Context, payloads []*block.Tx) []error {
-		if !n.pressure.load().isOverloaded {
-			return nil
-		}
-		return slices.Repeat([]error{errAppsOverloaded}, len(payloads))
+// checkLoad is check for a node without an application. It too refuses payloads while the orderers' applications are
+// overloaded.
+func (s *appSubmission) checkLoad(_ context.Context, payloads []*block.Tx) []error {
+	s.release()
+	if !s.node.pressure.load().isOverloaded {
+		return nil
 	}
-	return intake.Submit(ctx, txs)
+	return slices.Repeat([]error{errAppsOverloaded}, len(payloads))
 }
 
 // piece is a part of a request. It has either only payloads, or none.

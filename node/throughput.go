@@ -29,6 +29,12 @@ func (n *Node) throughput() ordering.Throughput {
 		t.Bottleneck = cmp.Or(t.Bottleneck, cutting.IntakeThrottle)
 	}
 	t.Bottleneck = cmp.Or(t.Bottleneck, cutting.NoBottleneck)
+
+	// All other bottlenecks can be effects of loss.
+	isConfigured := t.Bottleneck == cutting.BlockSizeSetting || t.Bottleneck == cutting.NetworkMaximum
+	if !isConfigured && n.host.IsLimitedByLoss() {
+		t.Bottleneck = cutting.PacketLoss
+	}
 	return t
 }
 

@@ -69,6 +69,22 @@ func (l *link) conditions(now time.Time) fec.Conditions {
 	return c
 }
 
+// IsLimitedByLoss reports whether packet loss limits the rate at which this peer sends to a quarter of its neighbours.
+// It knows that only of QUIC connections.
+func (h *Host) IsLimitedByLoss() bool {
+	links := h.table.neighbourLinks()
+	limited := 0
+	for _, l := range links {
+		c := l.conditions(time.Now())
+		h.loss.mu.Lock()
+		if l.history.IsLimitedByLoss(c) {
+			limited++
+		}
+		h.loss.mu.Unlock()
+	}
+	return limited > 0 && 4*limited >= len(links)
+}
+
 // route returns what has to be sent for the lane's next message.
 func (p *lanePieces) route(l *link, m outMessage) []fec.Out[[]byte] {
 	now := time.Now()

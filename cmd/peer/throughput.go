@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/api/apipb"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/testnet/report"
 )
 
@@ -12,6 +13,9 @@ import (
 func throughputRows(s *apipb.GetStatusResponse) (rows [][2]string) {
 	if s.Bottleneck != "" {
 		rows = append(rows, [2]string{"bottleneck", strings.ReplaceAll(s.Bottleneck, "_", " ")})
+	}
+	if s.Bottleneck == cutting.PacketLoss {
+		rows = append(rows, [2]string{"remedy", `use TCP: keep only the /tcp/ addresses in every peer's setting "listen"`})
 	}
 	if s.BlockLimitBytes > 0 {
 		rows = append(rows, [2]string{"next block", "at most " + report.Size(int(s.BlockLimitBytes))})

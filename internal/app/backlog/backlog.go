@@ -9,7 +9,10 @@
 // The measure is the remaining work, and not the age of the oldest block. That age falls only when the last block is
 // done, so the applications would be idle until the news had reached the clients.
 //
-// A report is a claim. A minority can neither close the intake, nor lower the height that Overloaded returns.
+// A report comes seconds after a burst. So each orderer also publishes an allowance: how many transactions its application
+// has shown to execute within Limit. A peer accepts one allowance at once, and another within each Limit.
+//
+// Both are claims. A minority can neither slow the intake, nor lower the height that Overloaded returns.
 package backlog
 
 import (
@@ -31,6 +34,7 @@ const (
 // Meter measures what a transaction costs an application that is behind the ledger. The zero value is ready for use.
 type Meter struct {
 	begun   time.Time     // of the running block; zero: there is none
+	size    int           // of the running block, in transactions
 	planned time.Duration // for the running block, by cost
 	busy    time.Duration // of all finished blocks
 	cost    time.Duration // of a transaction in the last complete span
@@ -38,11 +42,17 @@ type Meter struct {
 	// Of the current span:
 	took time.Duration // without the running block
 	txs  int           // with the running block
+
+	speed speed // of all blocks, also those of a quiet time
 }
+
+// Allowance returns about how many transactions the application has shown to execute within Limit.
+func (m *Meter) Allowance() int { return max(m.speed.allowance, MinAllowance) }
 
 // Begun records that the application has got a block.
 func (m *Meter) Begun(now time.Time, txs int) {
 	m.begun = now
+	m.size = txs
 	m.planned = time.Duration(txs) * m.cost
 	m.txs += max(txs, 1)
 }
@@ -50,8 +60,10 @@ func (m *Meter) Begun(now time.Time, txs int) {
 // Committed records the end of that block, and whether it was the ledger's last.
 func (m *Meter) Committed(now time.Time, hasCaughtUp bool) {
 	elapsed := now.Sub(m.begun)
+	m.speed.executed(m.size, elapsed)
+
 	if hasCaughtUp && elapsed < minBusy { // the small blocks of a quiet time say nothing about the cost under load
-		*m = Meter{}
+		*m = Meter{speed: m.speed}
 		return
 	}
 

@@ -23,6 +23,13 @@ func (r *Runner) IsOverloaded(pending int) bool {
 	return room < 0
 }
 
+// Allowance returns backlog.Meter.Allowance, unless the application fails, hangs or replays.
+func (r *Runner) Allowance() (txs int, isKnown bool) {
+	s, _ := r.health.now()
+	isWorking := s.failure == nil && s.hanging() == nil && s.replaying() == nil
+	return s.meter.Allowance(), isWorking
+}
+
 // IsHanging reports whether a call of the application is taking so long that the node is not ready.
 func (r *Runner) IsHanging() bool {
 	s, _ := r.health.now()

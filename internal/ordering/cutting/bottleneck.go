@@ -11,11 +11,12 @@ const (
 	LaggingPeers     = "lagging_peers"
 	AtTheLeader      = "leader" // a follower has a backlog, whose cause only the leader knows
 	IntakeThrottle   = "intake_throttle"
+	PacketLoss       = "packet_loss"
 )
 
 // Bottlenecks returns all bottlenecks.
 func Bottlenecks() []string {
-	return []string{NoBottleneck, BlockSizeSetting, NetworkMaximum, SlowCommits, LaggingPeers, AtTheLeader, IntakeThrottle}
+	return []string{NoBottleneck, BlockSizeSetting, NetworkMaximum, SlowCommits, LaggingPeers, AtTheLeader, IntakeThrottle, PacketLoss}
 }
 
 // BottleneckLasts is how long a bottleneck is reported after it was last seen. It spans the time between slow blocks.

@@ -2,6 +2,7 @@ package fec
 
 import (
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -29,6 +30,7 @@ type History struct {
 	sent, lost         float64 // bytes, weighted by their age
 	lastSent, lastLost int     // the connection's counters at the last sample
 	wasBusy            bool    // at the last sample; a loss is detected a round trip after it has happened
+	recent             float64 // bytes that were sent in about the last queueMemory, busy or not
 }
 
 // Meter estimates the share of bytes that connections lose without being busy. One connection carries too few packets to tell a
@@ -53,6 +55,7 @@ func (m *Meter) Measure(now time.Time, of *History, all iter.Seq2[*History, wire
 		var used []*History
 		var queueing []time.Duration
 		for h, path := range all {
+			h.recent = (h.recent + float64(path.BytesSent-h.lastSent)) * weightAfter(age, queueMemory)
 			if h.sample(path, weight); h.sent > 0 {
 				used = append(used, h)
 			}
@@ -64,6 +67,17 @@ func (m *Meter) Measure(now time.Time, of *History, all iter.Seq2[*History, wire
 		}
 	}
 	return Conditions{Loss: max(m.common, (of.lost-chancePackets*packetBytes)/max(of.sent, 1)), Queueing: m.queueing}
+}
+
+// IsLimitedByLoss reports whether a connection has recently sent at least half of what Reno reaches under its conditions.
+// That is the bound of Mathis, Semke, Mahdavi and Ott (1997).
+func (h *History) IsLimitedByLoss(c Conditions) bool {
+	if c.Loss == 0 || c.Delay == 0 {
+		return false
+	}
+	roundTrip := 2 * c.Delay.Seconds()
+	bound := packetBytes / roundTrip * math.Sqrt(1.5/c.Loss)
+	return h.recent/queueMemory.Seconds() >= bound/2
 }
 
 func weightAfter(age, memory time.Duration) float64 {

@@ -171,7 +171,7 @@ func (cfg Config) addTransports(s *swarm.Swarm, quicManager *quicreuse.ConnManag
 			return fmt.Errorf("TCP: %w", err)
 		}
 		// Disable reuseport, with which two processes could listen on the same port without an error.
-		t, err := tcp.NewTCPTransport(up, cfg.Resources, nil, tcp.DisableReuseport())
+		t, err := tcp.NewTCPTransport(bbrUpgrader{up}, cfg.Resources, nil, tcp.DisableReuseport())
 		if err != nil {
 			return fmt.Errorf("TCP: %w", err)
 		}

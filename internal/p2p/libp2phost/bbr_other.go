@@ -1,0 +1,6 @@
+//go:build !linux
+
+package libp2phost
+
+// selectBBR does nothing: only Linux has this socket option.
+func selectBBR(uintptr) {}

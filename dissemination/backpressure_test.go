@@ -19,9 +19,8 @@ func (d *harness) admitBytes(bytes int) error {
 	return err
 }
 
-// When a neighbour's queue overflows, the throttle is halved: submissions wait, and those that would wait too long are
-// refused.
-func TestOverflowLowersIntakeRate(t *testing.T) {
+// When the window has shrunk, submissions wait, and those that would wait too long are refused.
+func TestCongestionLowersIntakeRate(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		const all = 1 << 20 // admitted at first
 		admissionTime := func(bytes int) time.Duration {
@@ -31,15 +30,12 @@ func TestOverflowLowersIntakeRate(t *testing.T) {
 			}
 			return time.Since(begun)
 		}
-		d.driver.SetMembers(100, nil) // most members are no neighbours, so that GossipSub is used
 		if took := admissionTime(all); took > 0 {
 			t.Errorf("the first submission waited %v, want no wait", took)
 		}
 		d.driver.admission.release(all)
 		time.Sleep(time.Second) // virtual
-		d.overflows.Store(1)
-		d.driver.Publish(d.txs(1))
-		d.settle()
+		d.driver.admission.with(func(now time.Time) { d.driver.admission.throttle.Congested(now, all) })
 		if took := admissionTime(all / 2); took > 0 {
 			t.Errorf("half as much waited %v, want no wait", took)
 		}

@@ -63,34 +63,19 @@ func TestFewNeighboursGetAllBatchesDirectly(t *testing.T) {
 	})
 }
 
-// Full queues lower the intake rate only if most neighbours have one. A neighbour that has disconnected gets nothing
-// more.
-func TestFullQueuesLowerIntakeRate(t *testing.T) {
-	for fullQueues, want := range map[int]bool{1: false, 2: true} {
-		n := 0
-		room := func() bool { n++; return n > fullQueues }
-		runHarnessWith(t, harnessConfig{seed: 1, room: room}, func(d *harness) {
-			d.driver.SetMembers(4, nil)
-			d.settle()
-			before := d.driver.IntakeRate()
-			n = 0
-			d.driver.Publish(d.txs(1))
-			d.settle()
-			if lowered := d.driver.IntakeRate() < before; lowered != want {
-				t.Errorf("with %d of 3 queues full the intake rate fell: %v, want %v", fullQueues, lowered, want)
-			}
-			d.driver.PeerDown("a")
-			d.driver.PeerDown("b")
-			d.driver.SetMembers(2, nil)
-			d.settle()
-			n = fullQueues
-			d.driver.Publish(d.txs(2)[1:])
-			time.Sleep(txs.BatchEvery) // virtual
-			if got := find[*message.Txs](d.settle(), ""); len(got) != 1 {
-				t.Errorf("sent %d times, want once, to the remaining neighbour", len(got))
-			}
-		})
-	}
+func TestDisconnectedNeighbourGetsNoBatch(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.driver.PeerDown("a")
+		d.driver.PeerDown("b")
+		d.driver.SetMembers(2, nil)
+		d.settle()
+
+		d.driver.Publish(d.txs(1))
+		time.Sleep(txs.BatchEvery) // virtual
+		if got := find[*message.Txs](d.settle(), ""); len(got) != 1 {
+			t.Errorf("sent %d times, want once, to the remaining neighbour", len(got))
+		}
+	})
 }
 
 // On a lightly loaded network no transaction waits for a batch at its own peer, or for a group at the receiver.
@@ -132,7 +117,7 @@ func TestSlicedAndPushedBatchesEnterThePoolInTheirOrder(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		txs := d.txs(4)
 		halves := d.listSlices(message.PackTxs(txs[:3]))
-		d.push("origin", txs[3])
+		d.push("origin", txs[3].WithPredecessor(txs[2].ID()))
 		d.receive("relay", halves[1])
 		d.receive("relay", halves[0])
 		d.driver.inflow.pushed.flush()

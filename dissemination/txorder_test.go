@@ -224,12 +224,14 @@ func TestRoutedTxsKeepTheirOrderWhenTheOrdererStarts(t *testing.T) {
 						committed <- tx.Nonce
 					}
 				})
-				orderer.driver.SetMembers(1000, nil)
+				orderer.driver.SetMembers(200, nil)
 				c.connect(orderer, relay)
 			}
-			origin.driver.SetMembers(1000, nil)
-			relay.driver.SetMembers(1000, nil)
-			origin.submit(c.tx(0, i, 1000))
+			origin.driver.SetMembers(200, nil)
+			relay.driver.SetMembers(200, nil)
+			if v := origin.submit(c.tx(0, i, 1000)); v.Status != mempool.Accepted {
+				t.Fatal(v)
+			}
 			time.Sleep(30 * time.Millisecond) // virtual
 		}
 		time.Sleep(time.Second) // virtual

@@ -148,11 +148,11 @@ func (p *Pool) Submit(now time.Time, txs []*block.Tx) ([]Verdict, error) {
 	return p.SubmitAndSend(now, txs, false, func([]*block.Tx) {})
 }
 
-// SubmitAndSend is like Submit, and calls send with the transactions that it acknowledges for the first time, and
-// with their predecessors. That includes a duplicate that a neighbour has delivered, unless it has sent it to all peers.
-// If early is set and the
-// journal is not known to have failed, it makes them available and calls send before the journal is synced, so that
-// they travel to the orderer during the sync. Their verdict is then Accepted even if a block includes them meanwhile.
+// SubmitAndSend is like Submit, and calls send with the transactions that it acknowledges for the first time, and with
+// their predecessors. That includes a duplicate that a neighbour has delivered, since nobody may have passed it on.
+//
+// If early is set and the journal is not known to have failed, it makes them available and calls send before the journal
+// is synced, so that they travel to the orderer during the sync. Their verdict is then Accepted even if a block includes them meanwhile.
 // If the sync fails, they are not acknowledged, but stay in the pool like those of Offer.
 func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, early bool, send func([]*block.Tx)) ([]Verdict, error) {
 	verdicts, _, ledgerErr := p.checkCommitted(txs)
@@ -181,7 +181,7 @@ func (p *Pool) sendNew(verdicts []Verdict, pending []pendingVerdict, send func([
 	for _, v := range pending {
 		status := verdicts[v.index].Status
 		isAcknowledged := status == Accepted || status == Duplicate
-		if isAcknowledged && v.isFirst && !v.entry.isBroadcast { // if that claim is false, a retry sends it
+		if isAcknowledged && v.isFirst {
 			list = append(list, p.table.outgoing(v.entry))
 		}
 	}

@@ -77,6 +77,7 @@ var exact = map[string]struct{ imports, why string }{
 	"dissemination/protocol":          {"block dissemination/arrival dissemination/catchup dissemination/deadline dissemination/effect dissemination/fresh dissemination/message dissemination/observe dissemination/spread internal/ordering/cutting p2p/wire", "a peer's behaviour, once: no driver decides"},
 	"internal/dissemination/finality": {"block chain dissemination/deadline dissemination/message p2p/wire", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
 	"internal/dissemination/txpace":   {"block dissemination/txs", "a core: heights, sizes and times, no pool, no network"},
+	"internal/dissemination/txorder":  {"block", "a core: which transactions wait, no signatures, no pool, no network"},
 	"internal/dissemination/txslice":  {"block dissemination/deadline dissemination/message p2p/wire", "a core: slices of batches, no signatures, no pool, no network"},
 	"internal/dissemination/txroute":  {"block dissemination/deadline dissemination/message dissemination/txs internal/dissemination/txorder internal/dissemination/txpace internal/dissemination/txslice p2p/wire", "a core: which way transactions take, no signatures, no pool, no network"},
 	"internal/dissemination/urgency":  {"dissemination/message", "a core: kinds of messages, no network"},

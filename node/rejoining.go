@@ -2,9 +2,6 @@ package node
 
 import "fmt"
 
-// votingGap is the number of blocks that are on their way to an orderer which takes part in the votes.
-const votingGap = 2
-
 // cannotVoteYet returns an error while one of several orderers lacks the blocks on which the others vote. A rolling
 // restart stops the next orderer as soon as this one is ready, and the chain would then wait for this one.
 func (w *catchupWatch) cannotVoteYet() error {
@@ -15,8 +12,8 @@ func (w *catchupWatch) cannotVoteYet() error {
 	// Once it has been at the tip, a short gap is usual.
 	progress := w.driver.Progress()
 	tip := w.ledger.Tip().Height
-	isAtTip := w.hasRejoined.Load() || progress.Confirmed <= tip+votingGap
-	canVote := isAtTip && !progress.Behind
+	staysLive := w.hasRejoined.Load() && !progress.Behind
+	canVote := staysLive || progress.IsAtTip(tip)
 
 	w.hasRejoined.Store(canVote)
 	if canVote {

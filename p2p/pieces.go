@@ -75,12 +75,9 @@ func (h *Host) IsLimitedByLoss() bool {
 	links := h.table.neighbourLinks()
 	limited := 0
 	for _, l := range links {
-		c := l.conditions(time.Now())
-		h.loss.mu.Lock()
-		if l.history.IsLimitedByLoss(c) {
+		if l.conditions(time.Now()).IsLimitedByLoss() {
 			limited++
 		}
-		h.loss.mu.Unlock()
 	}
 	return limited > 0 && 4*limited >= len(links)
 }

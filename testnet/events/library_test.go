@@ -24,7 +24,7 @@ var enough = map[string]func(*scenario.Scenario){
 	"narrow":         func(s *scenario.Scenario) { s.Load.Blocks = 2 },
 	"partition":      func(s *scenario.Scenario) { s.Peers = 15 },
 	"regions":        nil, // unequal
-	"rejoin":         func(s *scenario.Scenario) { s.Load.Blocks = 40 },
+	"rejoin":         nil, // TestLargePeerRejoinsUnderLoad
 	"slander":        nil, // TestLargeLiarsHaveNoEffect of package membership
 	"slow":           nil, // unequal
 	"small":          func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 50, 6 },

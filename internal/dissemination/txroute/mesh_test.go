@@ -80,6 +80,7 @@ func TestWayOfABatchInAFullMesh(t *testing.T) {
 	} {
 		o := newMeshOrigin(c.older)
 		o.submit(c.size)
+		o.step()
 		if got := o.kindsTo("B"); o.Stats() != c.want || got != c.toOrderer {
 			t.Errorf("%s: counts %+v, and sends an orderer %q", c.name, o.Stats(), got)
 		}

@@ -15,7 +15,7 @@ func TestBatchCrossesEachLinkOnce(t *testing.T) {
 	const batches = 50 // more than the initial credit pays for
 	m := newMesh(t)
 	m.load(batches)
-	m.run(2 * delay)
+	m.run(crossing)
 	m.wantAll()
 
 	const limit = batches * batchBytes * 106 / 100
@@ -32,7 +32,7 @@ func TestBatchCrossesEachLinkOnce(t *testing.T) {
 func TestTransactionOfTheLargestSizeIsSliced(t *testing.T) {
 	m := newMesh(t)
 	m.peers[origin].Publish(m.now, []*block.Tx{m.tx(1<<20 - block.TxOverhead)})
-	m.run(3 * delay)
+	m.run(delay + crossing)
 	m.wantAll()
 }
 
@@ -65,11 +65,11 @@ func TestFaultyRelayOnlyDelaysAndIsAvoided(t *testing.T) {
 			m := newMesh(t)
 			breakRelay(m.peers["a"])
 			m.load(3)
-			m.run(10 * delay)
+			m.run(12 * delay)
 			m.wantAll()
 
 			m.load(3)
-			m.run(2 * delay)
+			m.run(crossing)
 			m.wantAll()
 		})
 	}
@@ -114,7 +114,7 @@ func TestDirectBatchOfAnOlderOriginWaitsForEarlierSlices(t *testing.T) {
 	m.peers[leader].byID[origin].isOlder = true
 	m.peers["a"].tamper = dropSlices
 	m.load(1)
-	m.run(2 * delay)
+	m.run(crossing)
 
 	p, direct := m.peers[leader], &message.Txs{Txs: []*block.Tx{m.tx(10)}, Pushed: true}
 	if !p.Hold(origin, direct) || p.Hold("b", direct) {
@@ -131,10 +131,10 @@ func TestNothingFollowsAGapAfterAnOlderOriginHasLeft(t *testing.T) {
 	m.peers[leader].byID[origin].isOlder = true
 	m.peers["a"].tamper = dropSlices
 	m.load(1)
-	m.run(delay)
+	m.run(2 * delay)
 	m.peers["a"].tamper = nil
 	m.load(1)
-	m.run(2 * delay)
+	m.run(crossing)
 
 	p := m.peers[leader]
 	p.PeerDown(m.now, origin)
@@ -216,7 +216,7 @@ func TestFloodsLeaveOthersTheirMemory(t *testing.T) {
 	}
 
 	m.load(1)
-	m.run(2 * delay)
+	m.run(crossing)
 	m.wantAll()
 }
 
@@ -229,7 +229,7 @@ func TestPausedPeerGetsNoSlicesUntilItResumes(t *testing.T) {
 
 	before := p.downloaded
 	m.load(2)
-	m.run(2 * delay)
+	m.run(crossing)
 	m.wantAll("a")
 	if p.downloaded != before {
 		t.Errorf("it downloads %d bytes", p.downloaded-before)
@@ -238,7 +238,7 @@ func TestPausedPeerGetsNoSlicesUntilItResumes(t *testing.T) {
 	p.SetRelaying(m.now, message.Relaying{})
 	m.run(2 * delay)
 	m.load(1)
-	m.run(2 * delay)
+	m.run(crossing)
 	if !slices.Equal(p.pooled, []uint64{7, 8}) {
 		t.Errorf("pooled %v, want the last batch", p.pooled)
 	}

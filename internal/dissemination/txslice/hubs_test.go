@@ -34,7 +34,7 @@ func TestEdgeReachesAllPeersThroughHubs(t *testing.T) {
 	const batches = 100 // more than the initial credit pays for
 	m := newFirewalledMesh(t)
 	m.load(batches)
-	m.run(2 * delay)
+	m.run(crossing)
 	m.wantAll()
 
 	if o := m.peers[origin]; o.uploaded > batches*batchBytes*106/100 || m.peers["d"].Stats().Forwarded > 0 {
@@ -105,7 +105,7 @@ func TestOlderNeighbourGetsNothingThatItCannotRead(t *testing.T) {
 	m.peers["g"].SetRelaying(m.now, message.Relaying{Paused: true, Behind: true})
 	m.run(2 * delay)
 	m.load(2)
-	m.run(2 * delay)
+	m.run(crossing)
 
 	m.wantAll("g", "h")
 	if got := m.peers["h"].downloaded; got > 0 {

@@ -71,6 +71,9 @@ func (m *mesh) tx(bytes int) *block.Tx {
 
 const batchBytes = 32_000
 
+// crossing is how long the last batch of a load still takes: on each of two hops, it may wait for as long as it travels.
+const crossing = 3*delay + 10*time.Millisecond
+
 // load lets the origin publish a batch every 50 ms.
 func (m *mesh) load(batches int) {
 	for range batches {
@@ -145,7 +148,7 @@ func (m *mesh) pool(p *peer) {
 				newBytes += t.Size()
 			}
 		}
-		p.Accepted(b, newBytes)
+		p.Accepted(m.now, b, newBytes)
 	}
 }
 

@@ -44,6 +44,7 @@ type Meter struct {
 // Conditions describe a connection. The zero value stands for one without loss, or without datagrams.
 type Conditions struct {
 	Loss      float64
+	Rate      float64       // bytes a second that the connection has recently sent
 	Queueing  time.Duration // the recent peak at an eighth of all connections: about how long a message for all neighbours takes to leave
 	wire.Path               // the driver adds it
 }
@@ -66,18 +67,20 @@ func (m *Meter) Measure(now time.Time, of *History, all iter.Seq2[*History, wire
 			m.queueing = max(m.queueing, min(queueing[len(queueing)*7/8-1], 4*maxQueueDelay))
 		}
 	}
-	return Conditions{Loss: max(m.common, (of.lost-chancePackets*packetBytes)/max(of.sent, 1)), Queueing: m.queueing}
+
+	ownLoss := (of.lost - chancePackets*packetBytes) / max(of.sent, 1)
+	return Conditions{Loss: max(m.common, ownLoss), Rate: of.recent / queueMemory.Seconds(), Queueing: m.queueing}
 }
 
-// IsLimitedByLoss reports whether a connection has recently sent at least half of what Reno reaches under its conditions.
+// IsLimitedByLoss reports whether a connection has recently sent at least half of what Reno reaches with its loss.
 // That is the bound of Mathis, Semke, Mahdavi and Ott (1997).
-func (h *History) IsLimitedByLoss(c Conditions) bool {
+func (c Conditions) IsLimitedByLoss() bool {
 	if c.Loss == 0 || c.Delay == 0 {
 		return false
 	}
 	roundTrip := 2 * c.Delay.Seconds()
 	bound := packetBytes / roundTrip * math.Sqrt(1.5/c.Loss)
-	return h.recent/queueMemory.Seconds() >= bound/2
+	return c.Rate >= bound/2
 }
 
 func weightAfter(age, memory time.Duration) float64 {

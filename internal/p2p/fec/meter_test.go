@@ -135,7 +135,7 @@ func TestLossLimitsOnlyAConnectionNearItsBound(t *testing.T) {
 		}
 
 		conditions.Path = path
-		if got := h.IsLimitedByLoss(conditions); got != c.want {
+		if got := conditions.IsLimitedByLoss(); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

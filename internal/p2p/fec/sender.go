@@ -25,6 +25,8 @@ const (
 	maxRepeats = 5
 	// packetOverhead is about the size of the headers around a piece.
 	packetOverhead = 64
+	// maxWindowUse is the share of its congestion window that a connection may use on average, and still afford parity.
+	maxWindowUse = 0.2
 	// window is the number of messages that may be unacknowledged on a lane.
 	window = 16
 )
@@ -87,7 +89,12 @@ func (s *Sender[M]) Send(now time.Time, msg M, size int, isUrgent bool, c Condit
 // gainsByParity reports whether a message would arrive sooner as pieces. It would not if they had to wait in a queue, or for the
 // congestion window.
 func (c Conditions) gainsByParity(size int) bool {
-	return c.Loss >= minLoss && c.Delay >= minDelay && c.QueueDelay <= maxQueueDelay && c.Queueing <= 2*maxQueueDelay && size <= c.CongestionWindow
+	isLossy := c.Loss >= minLoss && c.Delay >= minDelay
+	queuesAreShort := c.QueueDelay <= maxQueueDelay && c.Queueing <= 2*maxQueueDelay
+
+	inFlight := c.Rate * 2 * c.Delay.Seconds()
+	windowHasRoom := size <= c.CongestionWindow && inFlight < maxWindowUse*float64(c.CongestionWindow)
+	return isLossy && queuesAreShort && windowHasRoom
 }
 
 func (s *Sender[M]) hasRoom(now time.Time) bool {

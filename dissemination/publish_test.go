@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
 	"grapevine/p2p"
@@ -147,4 +148,24 @@ func TestOriginIsPenalizedForAnInvalidSlicedBatch(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCarriedManifestNeedsTheSignatureOfItsOrigin(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		origin, hub := sig.NewKey([32]byte{40}), sig.NewKey([32]byte{41})
+		m := &message.Manifest{First: 1, Bytes: 500, Digests: []uint64{7}, Origin: p2p.PeerIDFromKey(origin.Public())}
+		signAs := func(key sig.Key) { m.Signature = key.Sign(block.DomainManifest, d.genesis.ID(), m.SignedBytes()) }
+
+		signAs(origin)
+		d.receive("a", m)
+		d.wantNoCharge()
+
+		m.Digests[0]++
+		d.receive("a", m)
+		d.wantCharge("its origin has not signed")
+
+		signAs(hub)
+		d.receive("b", m)
+		d.wantCharge("its origin has not signed")
+	})
 }

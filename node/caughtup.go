@@ -29,6 +29,8 @@ const (
 	minorityClaimFor = 30 * time.Second
 )
 
+var errHeightUnknown = errors.New("this node does not know yet how long the chain is: it waits for the orderers' heights")
+
 // catchupWatch finds out whether a node has caught up with the network.
 type catchupWatch struct {
 	*view
@@ -81,7 +83,7 @@ func (w *catchupWatch) notCaughtUp() error {
 		w.caughtUp.Store(true)
 		return nil
 	case !known:
-		return errors.New("this node does not know yet how long the chain is: it waits for the orderers' heights")
+		return errHeightUnknown
 	case target <= tip+dissemination.CatchupGap:
 		if last := w.lastTarget.Load(); last != nil && last.height > tip+dissemination.CatchupGap && !w.hasHeardSince(last.at) {
 			return fmt.Errorf("this node catches up: it is at height %d of %d, and hears no other peer: check its network", tip, last.height)

@@ -3,11 +3,14 @@ package node_test
 import (
 	"context"
 	"fmt"
+	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"grapevine/chain"
+	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testapp"
 )
 
@@ -138,5 +141,29 @@ func TestLargeBacklogOfGasEndsOneTermAMinute(t *testing.T) {
 		if changes := w.leaderChanges(order[3]); changes != 2 {
 			t.Errorf("the leader has changed %d times", changes)
 		}
+	})
+}
+
+func TestLargeStatusNamesPacketLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const origin, series = 1, `grapevine_bottleneck{cause="packet_loss"}`
+		w := openNodes(t, 2, usualLink, nil)
+		w.latency.Store(int64(50 * time.Millisecond))
+		w.runAll()
+		defer w.stop()
+		w.awaitReady()
+
+		defer w.sequenceAt(origin, 20_000).keepSending(2, 100*time.Millisecond)()
+		time.Sleep(5 * time.Second) // virtual
+		if w.series(origin)[series] != 0 {
+			t.Error("the bottleneck of a link without loss is packet loss")
+		}
+
+		var packets atomic.Int64
+		w.partition.Store(new(func(from, _ net.Addr) bool { return simlinks.Host(from) == origin && packets.Add(1)%100 == 0 }))
+		w.waitFor(2*time.Minute, "the bottleneck is packet loss", func() bool {
+			time.Sleep(time.Second) // virtual
+			return w.series(origin)[series] == 1
+		})
 	})
 }

@@ -1,6 +1,9 @@
 package node
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 // cannotVoteYet returns an error while one of several orderers lacks the blocks on which the others vote. A rolling
 // restart stops the next orderer as soon as this one is ready, and the chain would then wait for this one.
@@ -11,13 +14,22 @@ func (w *catchupWatch) cannotVoteYet() error {
 
 	// Once it has been at the tip, a short gap is usual.
 	progress := w.driver.Progress()
-	tip := w.ledger.Tip().Height
-	staysLive := w.hasRejoined.Load() && !progress.Behind
-	canVote := staysLive || progress.IsAtTip(tip)
-
-	w.hasRejoined.Store(canVote)
-	if canVote {
+	if w.hasRejoined.Load() && !progress.Behind {
 		return nil
 	}
-	return w.explain(fmt.Errorf("this node catches up, and cannot vote yet: it is at height %d of %d", tip, max(progress.Confirmed, tip)))
+
+	// Just after a start no neighbour is ahead, since there is none.
+	tip := w.ledger.Tip().Height
+	height, isKnown := w.chainHeight(time.Now(), tip)
+	progress.Confirmed = max(progress.Confirmed, height, tip)
+	canVote := isKnown && progress.IsAtTip(tip)
+	w.hasRejoined.Store(canVote)
+
+	switch {
+	case canVote:
+		return nil
+	case !isKnown:
+		return errHeightUnknown
+	}
+	return w.explain(fmt.Errorf("this node catches up, and cannot vote yet: it is at height %d of %d", tip, progress.Confirmed))
 }

@@ -75,11 +75,20 @@ func (h *Host) IsLimitedByLoss() bool {
 	links := h.table.neighbourLinks()
 	limited := 0
 	for _, l := range links {
-		if l.conditions(time.Now()).IsLimitedByLoss() {
+		if l.isLimitedByLoss(time.Now()) {
 			limited++
 		}
 	}
 	return limited > 0 && 4*limited >= len(links)
+}
+
+func (l *link) isLimitedByLoss(now time.Time) bool {
+	l.conditions(now) // takes a sample, if one is due
+	delay := l.path(now).Delay
+
+	l.host.loss.mu.Lock()
+	defer l.host.loss.mu.Unlock()
+	return l.history.IsLimitedByLoss(delay)
 }
 
 // route returns what has to be sent for the lane's next message.

@@ -13,6 +13,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"google.golang.org/protobuf/proto"
+
+	"grapevine/internal/test/testkit"
 )
 
 // subscribe subscribes the stranger to topics at the node's GossipSub.
@@ -128,6 +130,29 @@ func TestLargeMeshHasPreferredPeers(t *testing.T) {
 			if !a.Selected(n.ID()) && a.topic.tracer.holds(n.self) {
 				t.Errorf("%s is in the mesh, and not preferred", n.ID().Short())
 			}
+		}
+	})
+}
+
+// An older peer would penalize whoever relays a batch with predecessors on its topic.
+func TestBatchWithPredecessorsTakesOnlyItsOwnTopic(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *packets) {
+		var received published
+		b := startNode(t, 1, p.at(1, func(c *Config) { c.Validate = received.validate }))
+		a := startNode(t, 0, p.at(0, bootstrap(b)))
+		time.Sleep(20 * time.Second) // for GossipSub's mesh
+
+		batch := []byte{3<<3 | 2, 3, 4<<3 | 2, 1, 1} // Pool.txs.predecessors has one byte
+		testkit.NoError(t, a.topic.topic.Publish(t.Context(), batch))
+		time.Sleep(5 * time.Second)
+		if received.count() != 0 {
+			t.Error("the batch is accepted on the topic of older peers")
+		}
+
+		testkit.NoError(t, a.Publish(batch))
+		time.Sleep(5 * time.Second)
+		if received.count() != 1 {
+			t.Error("the batch is not accepted on its own topic")
 		}
 	})
 }

@@ -15,7 +15,7 @@ func throughputRows(s *apipb.GetStatusResponse) (rows [][2]string) {
 		rows = append(rows, [2]string{"bottleneck", strings.ReplaceAll(s.Bottleneck, "_", " ")})
 	}
 	if s.Bottleneck == cutting.PacketLoss {
-		rows = append(rows, [2]string{"remedy", `use TCP: keep only the /tcp/ addresses in every peer's setting "listen"`})
+		rows = append(rows, [2]string{"remedy", `unless the link is full, use TCP: keep only the /tcp/ addresses in every peer's setting "listen"`})
 	}
 	if s.BlockLimitBytes > 0 {
 		rows = append(rows, [2]string{"next block", "at most " + report.Size(int(s.BlockLimitBytes))})

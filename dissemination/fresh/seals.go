@@ -64,6 +64,9 @@ func (e *Engine) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	for _, p := range e.sealReceivers(from, e.blocks[m.Block]) {
 		e.effects.Send(p, m)
 	}
+
+	// All lower blocks have seals too. Seals go to random neighbours, so now and then a peer gets none.
+	e.puller.missedSeal = max(e.puller.missedSeal, m.Height-1)
 	e.puller.watchGap(now)
 }
 

@@ -57,3 +57,15 @@ func TestAssembledSealGoesToFewPeersThatAssembleSeals(t *testing.T) {
 		}
 	}
 }
+
+func TestSealAboveAnUnsealedBlockCausesAPull(t *testing.T) {
+	e, _ := withUnsealedBlock(1000)
+	d := message.Block{ID: blockID(2), Height: 2, Txs: 1, BodyBytes: txBytes, Signer: block.PublicKey{1}}
+	e.OnAnnounce(start, "leader", &message.Announce{Block: d, Complete: true}, nil)
+	e.Sealed(start, "a", &message.Seal{Block: d.ID, Height: d.Height})
+
+	e.Tick(start.Add(gapDelay))
+	if len(messages[*message.Pull](e.Effects())) != 1 {
+		t.Error("the missing seal is not pulled")
+	}
+}

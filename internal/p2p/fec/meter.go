@@ -30,7 +30,11 @@ type History struct {
 	sent, lost         float64 // bytes, weighted by their age
 	lastSent, lastLost int     // the connection's counters at the last sample
 	wasBusy            bool    // at the last sample; a loss is detected a round trip after it has happened
-	recent             float64 // bytes that were sent in about the last queueMemory, busy or not
+
+	// Of about the last queueMemory, busy or not:
+	recent         float64 // bytes that were sent
+	recentUnqueued float64 // bytes that were lost while the packets waited in no long queue
+	wasQueueing    bool    // at the last sample
 }
 
 // Meter estimates the share of bytes that connections lose without being busy. One connection carries too few packets to tell a
@@ -56,7 +60,7 @@ func (m *Meter) Measure(now time.Time, of *History, all iter.Seq2[*History, wire
 		var used []*History
 		var queueing []time.Duration
 		for h, path := range all {
-			h.recent = (h.recent + float64(path.BytesSent-h.lastSent)) * weightAfter(age, queueMemory)
+			h.sampleRecent(path, weightAfter(age, queueMemory))
 			if h.sample(path, weight); h.sent > 0 {
 				used = append(used, h)
 			}
@@ -72,19 +76,33 @@ func (m *Meter) Measure(now time.Time, of *History, all iter.Seq2[*History, wire
 	return Conditions{Loss: max(m.common, ownLoss), Rate: of.recent / queueMemory.Seconds(), Queueing: m.queueing}
 }
 
-// IsLimitedByLoss reports whether a connection has recently sent at least half of what Reno reaches with its loss.
-// That is the bound of Mathis, Semke, Mahdavi and Ott (1997).
-func (c Conditions) IsLimitedByLoss() bool {
-	if c.Loss == 0 || c.Delay == 0 {
+// IsLimitedByLoss reports whether a connection with a one-way delay has recently sent at least half of what Reno reaches
+// with its loss. That is the bound of Mathis, Semke, Mahdavi and Ott (1997). The losses of a long queue do not count.
+func (h *History) IsLimitedByLoss(delay time.Duration) bool {
+	loss := h.recentUnqueued / max(h.recent, 1)
+	if loss < minLoss || delay < minDelay {
 		return false
 	}
-	roundTrip := 2 * c.Delay.Seconds()
-	bound := packetBytes / roundTrip * math.Sqrt(1.5/c.Loss)
-	return c.Rate >= bound/2
+
+	roundTrip := 2 * delay.Seconds()
+	bound := packetBytes / roundTrip * math.Sqrt(1.5/loss)
+	return h.recent/queueMemory.Seconds() >= bound/2
 }
 
 func weightAfter(age, memory time.Duration) float64 {
 	return memory.Seconds() / (memory.Seconds() + age.Seconds())
+}
+
+// sampleRecent is like sample for the recent figures, and comes before it.
+func (h *History) sampleRecent(path wire.Path, weight float64) {
+	isQueueing := path.QueueDelay > maxQueueDelay
+	if !isQueueing && !h.wasQueueing {
+		h.recentUnqueued += float64(max(path.BytesLost-h.lastLost, 0))
+	}
+	h.wasQueueing = isQueueing
+
+	h.recentUnqueued *= weight
+	h.recent = (h.recent + float64(path.BytesSent-h.lastSent)) * weight
 }
 
 // sample adds what a connection has sent and lost since the last sample. Weight is that of the earlier samples.

@@ -120,22 +120,21 @@ func TestLossLimitsOnlyAConnectionNearItsBound(t *testing.T) {
 		want                bool
 	}{
 		{20, 100, 50 * time.Millisecond, true},
+		{40, 100, 50 * time.Millisecond, true},
 		{2, 100, 50 * time.Millisecond, false},
 		{20, 100, time.Millisecond, false},
 		{20, 1e9, 50 * time.Millisecond, false},
 	} {
 		var m Meter
 		var h History
-		var conditions Conditions
 		path := wire.Path{Delay: c.delay}
 		for i := range 100 {
 			path.BytesSent += c.packets * packetBytes
 			path.BytesLost = path.BytesSent / c.losesEvery
-			conditions = m.Measure(start.Add(time.Duration(i)*sampleEvery), &h, func(yield func(*History, wire.Path) bool) { yield(&h, path) })
+			m.Measure(start.Add(time.Duration(i)*sampleEvery), &h, func(yield func(*History, wire.Path) bool) { yield(&h, path) })
 		}
 
-		conditions.Path = path
-		if got := conditions.IsLimitedByLoss(); got != c.want {
+		if got := h.IsLimitedByLoss(c.delay); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

@@ -27,6 +27,8 @@ const (
 	packetOverhead = 64
 	// maxWindowUse is the share of its congestion window that a connection may use on average, and still afford parity.
 	maxWindowUse = 0.2
+	// minWindow is the congestion window that no loss takes away (RFC 9002 §7.2).
+	minWindow = 2 * packetBytes
 	// window is the number of messages that may be unacknowledged on a lane.
 	window = 16
 )
@@ -93,7 +95,8 @@ func (c Conditions) gainsByParity(size int) bool {
 	queuesAreShort := c.QueueDelay <= maxQueueDelay && c.Queueing <= 2*maxQueueDelay
 
 	inFlight := c.Rate * 2 * c.Delay.Seconds()
-	windowHasRoom := size <= c.CongestionWindow && inFlight < maxWindowUse*float64(c.CongestionWindow)
+	isLight := inFlight < max(maxWindowUse*float64(c.CongestionWindow), minWindow)
+	windowHasRoom := isLight && size <= c.CongestionWindow
 	return isLossy && queuesAreShort && windowHasRoom
 }
 

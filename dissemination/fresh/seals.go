@@ -82,7 +82,7 @@ func (e *Engine) sealReceivers(from wire.PeerID, b *entry) []wire.PeerID {
 		return e.sample(e.fanout(), isOther)
 	}
 	// Relayed signatures have made the seal, and so have probably reached most neighbours that take them.
-	few := e.sample((e.fanout()+2)/3, func(n *neighbour) bool { return isOther(n) && n.assemblesSeals })
+	few := e.sample((e.fanout()+1)/2, func(n *neighbour) bool { return isOther(n) && n.assemblesSeals })
 	return append(few, e.sample(e.fanout(), func(n *neighbour) bool { return isOther(n) && !n.assemblesSeals })...)
 }
 

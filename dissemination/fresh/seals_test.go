@@ -46,7 +46,7 @@ func TestOnlyAnOrderersNeighbourRelaysItsPartialSeal(t *testing.T) {
 }
 
 func TestAssembledSealGoesToFewPeersThatAssembleSeals(t *testing.T) {
-	for partial, want := range map[int]int{2: 9, 3: 4 + 1} {
+	for partial, want := range map[int]int{2: 9, 3: 5 + 1} {
 		e, m := withUnsealedBlock(1000)
 		for range partial {
 			e.PartlySealed("a", m)

@@ -34,16 +34,19 @@ func TestLargeWorldsRefuseOverloadAlike(t *testing.T) {
 		s.Checks.Reach = seconds(600)
 	})
 	runs := inBothWorlds(t, p)
-	if took := runs[0].End - p.Quiet(); took >= 30*time.Second {
-		t.Errorf("in the event world the backlog lasts %v after the load, want less than 30 s", took)
+	if took := runs[0].End - p.Quiet(); took >= 10*time.Second {
+		t.Errorf("in the event world the backlog lasts %v after the load, want less than 10 s", took)
 	}
-	testkit.MedianAtMost(t, "backlog after the load", runs[1].End-p.Quiet(), 30*time.Second)
+	testkit.MedianAtMost(t, "backlog after the load", runs[1].End-p.Quiet(), 10*time.Second)
 
 	var refused []float64
 	for _, o := range runs {
 		judge(t, p, o)
 		f := o.Row().Txs
-		t.Logf("%s: %+v", o.World, *f)
+		t.Logf("%s: the backlog lasts %v; %+v", o.World, o.End-p.Quiet(), *f)
+		if f.Reordered > 0 {
+			t.Errorf("%s: %d transactions are reordered", o.World, f.Reordered)
+		}
 		if f.Acknowledged+f.Refused != 2500 {
 			t.Errorf("%s: %d acknowledged and %d refused, want 2500 together", o.World, f.Acknowledged, f.Refused)
 		}

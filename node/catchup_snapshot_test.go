@@ -330,10 +330,11 @@ func TestLargeOrdererWithoutItsLedger(t *testing.T) {
 			r.waitFor(time.Minute, "the other orderer is connected again", func() bool { return len(r.nodes[i].Neighbours()) == 2 })
 		}
 		r.restart(1, func(c *node.Config) { c.NewChain = false })
-		r.waitFor(time.Minute, "the orderer is ready", func() bool { return r.nodes[1].Ready() == nil })
-		if r.hasBlock(1, 1) {
+		r.waitFor(time.Minute, "the orderer is at the tip", func() bool { return r.nodes[1].Tip().Height == r.height })
+		if r.hasBlock(1, 1) { // it adds the old ones later, perhaps before a leader is elected
 			t.Error("the orderer has fetched all blocks")
 		}
+		r.waitFor(time.Minute, "the orderer is ready", func() bool { return r.nodes[1].Ready() == nil })
 		r.stopNode(2) // now its signature is needed
 		r.grow(0, 1, 3)
 		r.restart(2, func(c *node.Config) { c.NewChain = false })

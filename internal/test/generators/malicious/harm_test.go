@@ -19,7 +19,9 @@ const (
 	maxLeaderDelay = 7 * roundTimeout / 2
 	// maxFloodDelay is what a flood of valid transactions may add besides. It has a right to its share of each block, and so fills them.
 	maxFloodDelay = time.Second
-	maxMoreHeap   = 64 << 20
+	// saturatedLeaderDelay records a known limit of docs/security.md, and keeps it from getting worse.
+	saturatedLeaderDelay = time.Second
+	maxMoreHeap          = 64 << 20
 	// maxAmplification is the number of additional bytes that an honest peer may upload for each byte that the member uploads.
 	// uploadSlack allows for unanswered requests.
 	maxAmplification = 4
@@ -93,6 +95,9 @@ func (r *reference) maxLatency(strategies []strategy) time.Duration {
 	}
 	if slices.ContainsFunc(strategies, strategy.floods) {
 		bound += r.floodDelay
+	}
+	if r.setup.saturatesLeader(strategies) {
+		bound += saturatedLeaderDelay
 	}
 	return bound
 }

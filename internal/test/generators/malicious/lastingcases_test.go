@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/block"
 	"grapevine/internal/test/generators/explore"
 )
 
@@ -89,6 +90,19 @@ func (s strategy) forgesVotes() bool { return s.Do == vote || s.Do == lead || s.
 
 // floods reports whether a strategy adds a load of valid transactions that matters. A single large one fills a slow link for as long.
 func (s strategy) floods() bool { return s.Do == push && (s.Txs > 1 || s.Bytes >= largePayload) }
+
+// saturatesLeader reports whether the member floods only the leader of a full mesh, and so fast that a copy for each peer
+// fills the leader's uplink.
+func (s setup) saturatesLeader(strategies []strategy) bool {
+	bytesPerSecond := 0
+	for _, x := range strategies {
+		if x.floods() && slices.Equal(x.Peers, []int{s.Lasting.leader()}) {
+			bytesPerSecond += x.Txs * (x.Bytes + block.TxOverhead) * 1000 / x.Every
+		}
+	}
+	isFullMesh := s.Neighbours == 0
+	return isFullMesh && 8*bytesPerSecond*(len(s.Keep)-1) >= s.Lasting.Mbits*1e6
+}
 
 // relayTime returns how long a relay needs for the three shares of a faulty leader's block that it may be asked to forward.
 func (c *conditions) relayTime(strategies []strategy) (longest time.Duration) {

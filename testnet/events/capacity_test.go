@@ -88,6 +88,19 @@ func TestLargeCrashedMembersThrottleNobody(t *testing.T) {
 	}
 }
 
+// The peers lag while they request the slices of the missing relay, although the links are nearly idle.
+func TestLargeCutRelayOnLongLinksThrottlesNobody(t *testing.T) {
+	s := underLoad(t, 0.04)
+	s.Peers, s.Orderers = 4, 1
+	s.Link.Latency = scenario.Duration(90 * time.Millisecond)
+	s.Load.TxPeers = []int{0}
+	s.Faults = []scenario.Fault{{Kind: scenario.Cut, Peers: []int{3}, At: scenario.Duration(5 * time.Second), For: scenario.Duration(5 * time.Second)}}
+
+	if f := runLoad(t, s).Txs; f.Refused+f.Reordered > 0 {
+		t.Errorf("%+v", *f)
+	}
+}
+
 // Idle connections, the throttle's window and the size of blocks all have to grow first.
 func TestLargeSuddenLoadOnLongLinksIsNotRefused(t *testing.T) {
 	s := underLoad(t, 1.4)

@@ -13,10 +13,11 @@ import (
 // Result is the run of one network.
 type Result struct {
 	Network
-	Served   bool           `json:"served"`
-	Bound    outcome.Figure `json:"bound_ms"`
-	Breaches []string       `json:"breaches,omitempty"` // why it is not served
-	Run      *outcome.Row   `json:"run"`                // nil: the run could not begin
+	Served    bool           `json:"served"`
+	Bound     outcome.Figure `json:"bound_ms"`
+	RenoShare float64        `json:"reno_share"`         // see renoShare
+	Breaches  []string       `json:"breaches,omitempty"` // why it is not served
+	Run       *outcome.Row   `json:"run"`                // nil: the run could not begin
 }
 
 // Run runs the networks with the numbers 1 to count, some at once. It passes each result to progress as soon as it is
@@ -68,6 +69,7 @@ func (n Network) run(ctx context.Context) Result {
 		return r
 	}
 
+	r.RenoShare = renoShare(plan)
 	r.Run = new(o.Row())
 	r.Breaches = outcome.Judge(plan, o)
 	if refused := r.txs().Refused; n.Fault != nil && refused > 0 { // Judge excuses refusals in a run with faults

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/events"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -87,5 +88,17 @@ func TestReportBeginsWithTheWorst(t *testing.T) {
 	isSorted := slices.IsSortedFunc(r.Networks, func(a, b Result) int { return a.Number - b.Number })
 	if !isSorted || r.Served != 2 || r.Share != 0.4 {
 		t.Errorf("the report is %+v", r)
+	}
+}
+
+// With 1 % loss and a round trip of 100 ms, a connection carries about 2 Mbit/s.
+func TestRenoShareCountsTheOriginsConnections(t *testing.T) {
+	s, err := scenario.Parse("lossy", []byte("peers = 5\nlink.loss = 0.01\nload = {tx_rate = 250, tx_size = '2000B', tx_peers = [4]}"))
+	testkit.NoError(t, err)
+	p, err := s.Plan()
+	testkit.NoError(t, err)
+
+	if share := renoShare(p); share < 0.48 || share > 0.54 {
+		t.Errorf("4 Mbit/s are %.2f of what four connections carry", share)
 	}
 }

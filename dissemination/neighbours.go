@@ -104,6 +104,10 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	l.peers.unadmitted.forget(p)
 	l.neighbours = append(l.neighbours, p)
 	l.updateReach()
+	if l.host != nil { // while it was not admitted, the end of its pause was ignored
+		l.host.SetPaused(p, false)
+	}
+
 	delay := l.cfg.Host.Path(p).Delay
 	l.publisher.with(func(c *txroute.Core, now time.Time) {
 		c.PeerUp(now, p, hello.VersionHigh >= p2p.VersionRouting, delay)

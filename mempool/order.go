@@ -34,6 +34,11 @@ func (s *txTable) outgoing(e *entry) *block.Tx {
 	if _, isPending := s.get(e.predecessor); isPending {
 		return e.tx.WithPredecessor(e.predecessor)
 	}
+
+	// The named one may have expired, while an earlier one is still pending.
+	if previous := e.sender.available.previous(e); previous != nil && e.predecessor != (block.ID{}) {
+		return e.tx.WithPredecessor(previous.tx.ID())
+	}
 	return e.tx
 }
 

@@ -25,6 +25,8 @@ const (
 
 	// slack is an upper bound of the total size of a message's fixed-size fields.
 	slack = 4 << 10
+	// maxPredecessorBytes is what the predecessors add to a full message of the smallest transactions.
+	maxPredecessorBytes = 20 << 10
 )
 
 // MaxConfigNeighbours is the maximum of Config.Neighbours. A network of up to twice as many members is a full mesh. In a
@@ -38,8 +40,10 @@ func MaxMessage(lane wire.Lane, l block.Limits) int {
 		return wire.MaxControl
 	case wire.Blocks:
 		return block.SignedHeaderSize + int(block.MaxListBytes(l.MaxBlockTxs)) + wire.MaxOverhead + l.MaxTxBytes + slack
-	case wire.Bodies, wire.Catchup, wire.Txs:
+	case wire.Bodies, wire.Catchup:
 		return wire.MaxOverhead + l.MaxTxBytes + slack
+	case wire.Txs:
+		return wire.MaxOverhead + max(l.MaxTxBytes, maxPredecessorBytes) + slack
 	default: // shards
 		return wire.MaxOverhead + slack
 	}

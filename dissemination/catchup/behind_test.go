@@ -20,8 +20,12 @@ func TestPeerIsLiveOrBehind(t *testing.T) {
 		{"a short gap", 8, 116, 130, false},
 		{"the gap lasts", 9, 117, 135, true},
 		{"near the tip", 15, 150, 152, false},
-		{"a long gap", 15, 150, 175, true},
-		{"most neighbours are not ahead after all", 16, 150, 0, false},
+		{"a long gap", 17, 150, 175, true},
+		{"it gains slowly again", 18, 175, 220, true},
+		{"a fast chain", 19, 220, 270, false},
+		{"it keeps up with that", 19, 240, 290, false},
+		{"it no longer does", 21, 250, 300, true},
+		{"most neighbours are not ahead after all", 22, 250, 0, false},
 	} {
 		s.update(start.Add(time.Duration(step.second)*time.Second), step.tip, step.confirmed)
 		if s.isBehind != step.wantBehind {

@@ -33,8 +33,8 @@ type Copy[T any] struct {
 	Tx      *block.Tx
 	Arrival T // what the pool needs to know of it later
 
-	source *source
-	place  *list.Element // in source.copies
+	source                            *source
+	inSource, inByID, inByPredecessor *list.Element
 }
 
 // source is whoever pays for some copies.
@@ -52,8 +52,8 @@ type Waiting[T any] struct {
 	bytes         int
 	sources       []*source
 	keys          map[Key]bool
-	byID          map[block.ID][]*Copy[T]
-	byPredecessor map[block.ID][]*Copy[T]
+	byID          index
+	byPredecessor index
 }
 
 // poolPerWaiting is the size of a pool as a multiple of the room for waiting transactions. With the default pool, that
@@ -66,8 +66,8 @@ func New[T any](poolTxs, poolBytes int) *Waiting[T] {
 		maxBytes:      poolBytes / poolPerWaiting,
 		minCost:       poolBytes / poolTxs,
 		keys:          map[Key]bool{},
-		byID:          map[block.ID][]*Copy[T]{},
-		byPredecessor: map[block.ID][]*Copy[T]{},
+		byID:          index{},
+		byPredecessor: index{},
 	}
 }
 
@@ -78,13 +78,13 @@ func MustWait(t *block.Tx, isKnown func(block.ID) bool) bool {
 }
 
 // Has reports whether any copy of a transaction waits.
-func (w *Waiting[T]) Has(id block.ID) bool { return len(w.byID[id]) > 0 }
+func (w *Waiting[T]) Has(id block.ID) bool { return w.byID[id] != nil }
 
 // All yields each waiting transaction once, in no order.
 func (w *Waiting[T]) All() iter.Seq[*block.Tx] {
 	return func(yield func(*block.Tx) bool) {
 		for _, copies := range w.byID {
-			if !yield(copies[0].Tx) {
+			if !yield(copies.Front().Value.(*Copy[T]).Tx) {
 				return
 			}
 		}
@@ -109,13 +109,13 @@ func (w *Waiting[T]) Add(t *block.Tx, from string, arrival T) bool {
 	}
 
 	c := &Copy[T]{Tx: t, Arrival: arrival, source: src}
-	c.place = src.copies.PushBack(c)
+	c.inSource = src.copies.PushBack(c)
 	src.bytes += w.cost(t)
 	w.bytes += w.cost(t)
 
 	w.keys[KeyOf(t)] = true
-	w.byID[t.ID()] = append(w.byID[t.ID()], c)
-	w.byPredecessor[t.Predecessor()] = append(w.byPredecessor[t.Predecessor()], c)
+	c.inByID = w.byID.add(t.ID(), c)
+	c.inByPredecessor = w.byPredecessor.add(t.Predecessor(), c)
 	return true
 }
 
@@ -165,21 +165,21 @@ func (w *Waiting[T]) Expire(height uint64) {
 }
 
 // takeAll removes and returns the copies that one of the two indexes has for an ID.
-func (w *Waiting[T]) takeAll(index map[block.ID][]*Copy[T], id block.ID) []*Copy[T] {
-	copies := index[id]
-	delete(index, id)
-	for _, c := range copies {
+func (w *Waiting[T]) takeAll(from index, id block.ID) (copies []*Copy[T]) {
+	for from[id] != nil {
+		c := from[id].Front().Value.(*Copy[T])
 		w.remove(c)
+		copies = append(copies, c)
 	}
 	return copies
 }
 
 func (w *Waiting[T]) remove(c *Copy[T]) {
 	delete(w.keys, KeyOf(c.Tx))
-	unlist(w.byID, c.Tx.ID(), c)
-	unlist(w.byPredecessor, c.Tx.Predecessor(), c)
+	w.byID.remove(c.Tx.ID(), c.inByID)
+	w.byPredecessor.remove(c.Tx.Predecessor(), c.inByPredecessor)
 
-	c.source.copies.Remove(c.place)
+	c.source.copies.Remove(c.inSource)
 	c.source.bytes -= w.cost(c.Tx)
 	w.bytes -= w.cost(c.Tx)
 	if c.source.bytes == 0 {
@@ -187,12 +187,20 @@ func (w *Waiting[T]) remove(c *Copy[T]) {
 	}
 }
 
-func unlist[T any](index map[block.ID][]*Copy[T], id block.ID, c *Copy[T]) {
-	if i := slices.Index(index[id], c); i >= 0 {
-		index[id] = slices.Delete(index[id], i, i+1)
+// index has the copies for each ID, oldest first. A neighbour can choose how many share an ID, so none is searched for.
+type index map[block.ID]*list.List
+
+func (x index) add(id block.ID, c any) *list.Element {
+	if x[id] == nil {
+		x[id] = list.New()
 	}
-	if len(index[id]) == 0 {
-		delete(index, id)
+	return x[id].PushBack(c)
+}
+
+func (x index) remove(id block.ID, e *list.Element) {
+	x[id].Remove(e)
+	if x[id].Len() == 0 {
+		delete(x, id)
 	}
 }
 

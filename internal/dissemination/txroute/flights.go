@@ -36,6 +36,7 @@ type flight struct {
 	size int
 	cost int // what it takes of that neighbour's window; zero: it is excess
 
+	place     int    // its index in flights.byID
 	expiry    uint64 // the transaction's, if it is in a window
 	isRetried bool   // it has been forwarded as a retry
 	// list is where it waits for its block. Nil means that it has ended, is overdue, or its way has failed: its latency says nothing about routing.
@@ -119,6 +120,7 @@ func (s *flights) add(f *flight) {
 
 func (s *flights) track(f *flight) {
 	s.byKey[f.Key] = f
+	f.place = len(s.byID[f.ID])
 	s.byID[f.ID] = append(s.byID[f.ID], f)
 	s.charge(f.from, f.size, f.cost)
 }
@@ -129,17 +131,16 @@ func (s *flights) end(f *flight) {
 	delete(s.byKey, f.Key)
 	s.charge(f.from, -f.size, -f.cost)
 
-	others := slices.DeleteFunc(s.takeAll(f.ID), func(other *flight) bool { return other == f })
-	if len(others) > 0 {
-		s.byID[f.ID] = others
-	}
-}
+	// The last copy takes its place. A search would let a neighbour with many false predecessors cause quadratic work.
+	copies := s.byID[f.ID]
+	last := len(copies) - 1
+	copies[last].place = f.place
+	copies[f.place] = copies[last]
 
-// takeAll removes the flights of a transaction from byID, and returns them.
-func (s *flights) takeAll(id block.ID) []*flight {
-	list := s.byID[id]
-	delete(s.byID, id)
-	return list
+	s.byID[f.ID] = slices.Delete(copies, last, last+1)
+	if last == 0 {
+		delete(s.byID, f.ID)
+	}
 }
 
 // retire ends the wait for a flight's block. The flight is tracked until it expires.

@@ -40,6 +40,7 @@ func newMeshOrigin(older string) *meshOrigin {
 			o.SupportsSlices(o.now, wire.PeerID(name), delay, false)
 		}
 	}
+	o.Effects() // the first reports
 	return o
 }
 
@@ -198,7 +199,7 @@ func TestEdgeSlicesEvenSmallBatches(t *testing.T) {
 }
 
 func TestOnlyMostRelaysCanHoldBatches(t *testing.T) {
-	for busy, wantHeld := range map[string]bool{"cdef": false, "cdefg": true} {
+	for busy, wantHeld := range map[string]bool{"Bcde": false, "Bcdef": true} {
 		o := newMeshOrigin("")
 		for _, name := range busy {
 			o.OnSliceMessage(o.now, wire.PeerID(name), &message.Relaying{Busy: true})

@@ -104,6 +104,11 @@ func TestOlderNeighbourGetsNothingThatItCannotRead(t *testing.T) {
 	}
 	m.peers["g"].SetRelaying(m.now, message.Relaying{Paused: true, Behind: true})
 	m.run(2 * delay)
+	if got := m.peers["h"].byID["g"].relaying; got != (message.Relaying{Paused: true}) {
+		t.Errorf("it is told %+v", got)
+	}
+
+	m.peers["h"].downloaded = 0
 	m.load(2)
 	m.run(crossing)
 

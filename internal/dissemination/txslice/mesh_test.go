@@ -55,6 +55,7 @@ func newMesh(t *testing.T) *mesh {
 	}
 	for id, p := range m.peers {
 		p.SetLeader(leader)
+		p.SetOrderers([]wire.PeerID{leader, "a", "b", "c"})
 		for _, other := range m.ids {
 			if other != id {
 				p.PeerUp(other, delay, false)

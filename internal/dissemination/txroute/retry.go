@@ -72,7 +72,7 @@ func (c *Core) retry(now time.Time) {
 		r.count++
 		r.backOff++
 		r.inTurn = nil
-		c.sendRetry()
+		c.sendRetry(c.table.all())
 	default:
 		r.overdue = nil
 		r.backOff = 0
@@ -99,12 +99,13 @@ func (c *Core) continueRetry(now time.Time) {
 
 	bytes := message.Size(&message.Txs{Txs: r.batch()})
 	if !c.table.isPaused() && c.direct.spend(now, bytes) {
-		c.sendRetry()
+		c.sendRetry(c.table.leaderSet()) // it has just shown that it takes them
 	}
 }
 
-// sendRetry sends the oldest overdue transactions. The neighbours take turns, so that faulty ones cannot keep one back.
-func (c *Core) sendRetry() {
+// sendRetry sends the oldest overdue transactions towards some orderers. The neighbours take turns, so that
+// faulty ones cannot keep one back.
+func (c *Core) sendRetry(to ordererSet) {
 	if !c.heldSince.IsZero() {
 		return // the links are too full even for first copies
 	}
@@ -116,7 +117,7 @@ func (c *Core) sendRetry() {
 
 	switch hop := c.retryHop(); {
 	case !c.fullMesh():
-		c.sendLeg(leg{hop: hop, to: c.table.all() &^ c.table.self}, batch, retryMark)
+		c.sendLeg(leg{hop: hop, to: to &^ c.table.self}, batch, retryMark)
 	case c.table.isLeader(hop.id): // the other orderers have their own turns
 		c.sendLeg(leg{hop: hop}, batch)
 	default:

@@ -73,3 +73,26 @@ func (b *burst) slope() float64 {
 	}
 	return slopes[len(slopes)/2]
 }
+
+// delivery measures the rate at which the relays acknowledge the batches of a block. An uplink that serves its
+// connections in turn gives a burst no slope. But while packets queue there, this is its rate.
+type delivery struct {
+	firstAckAt time.Time
+	bytes      int // acknowledged since then
+}
+
+func (d *delivery) add(now time.Time, bytes int) {
+	if d.firstAckAt.IsZero() {
+		d.firstAckAt = now
+		return
+	}
+	d.bytes += bytes
+}
+
+// limit returns an estimate of the rate, or the measured one if that is lower. Less than a window says too little.
+func (d *delivery) limit(now time.Time, rate float64) float64 {
+	if d.bytes < firstWindow {
+		return rate
+	}
+	return min(rate, float64(d.bytes)/now.Sub(d.firstAckAt).Seconds())
+}

@@ -77,3 +77,37 @@ func TestQueuesAreNoticedOverTCP(t *testing.T) {
 		t.Error("acknowledgements take 130 ms longer than the round trip, and the pacer sees no congestion")
 	}
 }
+
+// An uplink with fair queueing delivers all batches of a burst at its end, so that the burst shows no rate.
+func TestRateFallsToThatOfAFullUplink(t *testing.T) {
+	const rate, roundTrip = 10e6 / 8, 100 * time.Millisecond
+	u, d := newUplink(31), described(t, 1, 1_000_000)
+	u.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
+
+	acks := map[int][]func(time.Time){} // by millisecond
+	freeAt := 0
+	for now := 0; len(u.pacer.queue) > 0; now++ {
+		for _, ack := range acks[now] {
+			ack(at(now))
+		}
+		u.Tick(at(now))
+
+		list, _ := drained(u.Spreader)
+		shards, to := only[*message.Shards](list)
+		bytes := 0
+		for _, m := range shards {
+			bytes += message.Size(m)
+		}
+		freeAt = max(freeAt, now) + int(transmit(bytes, rate).Round(time.Millisecond).Milliseconds())
+
+		due := freeAt + int(roundTrip.Milliseconds())
+		for i, m := range shards {
+			ack := &message.ShardsAck{ShortBlockID: m.ShortBlockID, Part: m.Part, First: m.Span.First}
+			acks[due] = append(acks[due], func(now time.Time) { u.OnShardsAck(now, to[i], ack) })
+		}
+	}
+
+	if got := u.pacer.rate; got < rate/2 || got > 1.5*rate {
+		t.Errorf("the estimate is %.1f times the rate", got/rate)
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -38,6 +39,9 @@ func TestShardsOfAPrivateBlockAreNotRelayed(t *testing.T) {
 // A slow peer has no room for more blocks, and all those that it holds are arriving.
 func TestLargePeerWithoutRoomDoesNotPullAgainAndAgain(t *testing.T) {
 	runHarness(t, func(d *harness) {
+		// A peer that has just started would leave these blocks to catch-up.
+		testkit.NoError(t, d.driver.Propose(d.t.Context(), d.block(d.txs(1))))
+
 		txs, parent := d.txsOfSize(10_000, 400), d.ledger.Tip()
 		var blocks []*block.Block
 		for range 20 {

@@ -37,7 +37,7 @@ type Genesis struct {
 	// Writers are the only keys that may send payload transactions, written like peer IDs. Without them every key may.
 	Writers []string `json:"writers,omitempty"`
 	// Coding is the erasure code for large bodies, to which headers commit: 1 is Reed–Solomon.
-	// The default is 0, which means none.
+	// The default is 0, which means none: large blocks then spread several times more slowly. No change of the rules can add it.
 	Coding int `json:"coding,omitempty"`
 	// Limits has the limits of transactions and blocks. A missing key means the default.
 	Limits Limits `json:"limits"`
@@ -60,7 +60,7 @@ type Genesis struct {
 
 // Ordering defines the ordering service.
 type Ordering struct {
-	// Type is the type of the ordering service: "solo" for one orderer, and "bft" or "raft" for several. These two need version 2 or later.
+	// Type is the type of the ordering service: "solo" for one orderer, and "bft" or "raft" for several. These two need administrators.
 	Type string `json:"type"`
 	// Orderer is the peer ID of the only orderer.
 	Orderer string `json:"orderer,omitempty"`
@@ -212,7 +212,11 @@ func Parse(raw []byte) (*Genesis, error) {
 	return g, nil
 }
 
-// New checks the definition of a new network, and encodes it as a genesis file.
+// New checks the definition of a new network, and encodes it as a genesis file. It sets Version, and no other field, so that a
+// definition gives the same network ID in every release.
+//
+// A new network should therefore set what the command "peer init" sets: Coding to ReedSolomon, Administrators, and Limits.MaxLifetime
+// to NewMaxLifetime.
 func New(g Genesis) (*Genesis, error) {
 	g.Version = 1
 	if len(g.Administrators.Keys) > 0 {
@@ -294,7 +298,7 @@ func (o Ordering) validate(version int) error {
 		}
 		return nil
 	case version == 1:
-		return fmt.Errorf("ordering.type %q needs version 2 of the file, and version is 1", o.Type)
+		return fmt.Errorf("ordering.type %q needs administrators, who can replace an orderer: name some; the file then has version 2 or later", o.Type)
 	case o.Orderer != "":
 		return fmt.Errorf("ordering.orderer is set, and ordering.type is %q: name all orderers in ordering.orderers", o.Type)
 	case n < 2 || n > block.MaxSigners:

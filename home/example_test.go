@@ -25,6 +25,11 @@ func Example() {
 		ChainID:   "example",
 		Ordering:  genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(key.Public())},
 		Admission: genesis.Admission{Type: "open"},
+
+		// These are not the defaults, but "peer init" sets them: see genesis.New. A real program stores the administrator's key.
+		Coding:         genesis.ReedSolomon,
+		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(sig.Generate().Public())}, Threshold: 1},
+		Limits:         genesis.Limits{MaxLifetime: genesis.NewMaxLifetime},
 	})
 	check(err)
 	check(home.Create(alice, key, g))

@@ -14,13 +14,18 @@ import (
 	"grapevine/node"
 )
 
-// A program that embeds a node, submits a transaction and follows the blocks.
+// A program that embeds a node, submits a transaction and follows the blocks. The program in examples/embed has several nodes.
 func Example() {
 	key := sig.Generate()
 	g, err := genesis.New(genesis.Genesis{
 		ChainID:   "example",
 		Ordering:  genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(key.Public())},
 		Admission: genesis.Admission{Type: "open"},
+
+		// These are not the defaults, but "peer init" sets them: see genesis.New. A real program stores the administrator's key.
+		Coding:         genesis.ReedSolomon,
+		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(sig.Generate().Public())}, Threshold: 1},
+		Limits:         genesis.Limits{MaxLifetime: genesis.NewMaxLifetime},
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -94,6 +99,11 @@ func Example_application() {
 		ChainID:   "example",
 		Ordering:  genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(key.Public())},
 		Admission: genesis.Admission{Type: "open"},
+
+		// These are not the defaults, but "peer init" sets them: see genesis.New. A real program stores the administrator's key.
+		Coding:         genesis.ReedSolomon,
+		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(sig.Generate().Public())}, Threshold: 1},
+		Limits:         genesis.Limits{MaxLifetime: genesis.NewMaxLifetime},
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -82,6 +82,10 @@ func (n *Node) Run(ctx context.Context) error {
 	if !n.host.HasPeersToDial() && !n.isOrderer() {
 		n.cfg.Logger.Warn("no bootstrap peers: this peer connects to no other peer by itself, and is alone until another peer connects to it; set the address of a peer with --bootstrap, or use --mdns if other peers are on the same link")
 	}
+	if n.cfg.Genesis.Coding == 0 {
+		n.cfg.Logger.Warn("the genesis has no erasure coding, so large blocks spread several times more slowly",
+			"remedy", "only a new network can have it: create that with peer init, or set Genesis.Coding to genesis.ReedSolomon")
+	}
 
 	err := g.Wait()
 	n.running.Store(false)

@@ -104,6 +104,7 @@ var exact = map[string]struct{ imports, why string }{
 	"internal/app/results":     {"app block durable internal/files/diskwatch internal/text/errkind", "it keeps what an application has returned, and calls none"},
 	"internal/app/abci":        {"app block durable internal/app/abci/abcipb internal/app/certificate internal/app/results internal/app/transfer internal/files/diskwatch internal/home/appgenesis", "both ends of the socket know the interface and the limits of results and snapshots, and nothing else of the node"},
 	"app/appserver":            {"app internal/app/abci", "an application's own process links neither ledger nor network"},
+	"examples/embed":           {"block block/sig genesis home node", "an example imports what a user's module can"},
 	"examples/kvstore":         {"app app/appserver block", "an example imports what a user's module can"},
 }
 

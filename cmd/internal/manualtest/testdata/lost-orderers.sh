@@ -18,9 +18,9 @@ commit alice bob carol dave erin
 stop alice
 rm -r alice
 mv snapshot alice
-follow docs/emergencies.md#restoring-a-snapshot-or-a-copy 1
-run docs/emergencies.md#restoring-a-snapshot-or-a-copy 2
-observe docs/emergencies.md#restoring-a-snapshot-or-a-copy 3
+follow docs/emergencies.md#restoring-a-disk-image-or-a-copy 1
+run docs/emergencies.md#restoring-a-disk-image-or-a-copy 2
+observe docs/emergencies.md#restoring-a-disk-image-or-a-copy 3
 commit alice bob carol dave erin
 
 stop alice

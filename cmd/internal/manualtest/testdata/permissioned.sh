@@ -22,11 +22,11 @@ run docs/check.md#running-the-check 1
 run docs/network.md#6-clients-submit 1
 
 identities frank
-run docs/network.md#7-administrators-admit-another-member 1
+run docs/rules.md#with-several-administrators 1
 for ORG in bob carol; do
-	run docs/network.md#7-administrators-admit-another-member 2
+	run docs/rules.md#with-several-administrators 2
 done
-run docs/network.md#7-administrators-admit-another-member 3
+run docs/rules.md#with-several-administrators 3
 join frank
 ready frank
 

@@ -70,7 +70,7 @@ var coreCalls = map[string]string{
 
 // genesisUsers are the directories, and single files, that may name the type genesis.Genesis.
 const genesisUsers = "client/proofs genesis chain node home internal/home/appgenesis internal/admin/newhome cmd/peer/internal/verification cmd/peer" + // what holds when a network begins
-	" testnet/local testnet/packets testnet/processes testnet/adversary" + // they make networks
+	" testnet/local testnet/packets testnet/processes testnet/adversary examples/embed" + // they make networks
 	" archive/verify.go api/config.go ledger/ledger.go ledger/verify.go ordering/solo.go ordering/deprecated.go" + // releases offered it there
 	" p2p/config.go p2p/deprecated.go dissemination/driver.go dissemination/intake.go" // and there, in deprecated names
 

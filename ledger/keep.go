@@ -24,20 +24,21 @@ const (
 
 // ParseKeep parses "all", disk space such as "50GiB", an age in days such as "30d", or a number of blocks such as "100000".
 func ParseKeep(text string) (Keep, error) {
-	number, isAge := strings.CutSuffix(text, "d")
-	n, err := strconv.ParseUint(number, 10, 64)
+	blocks, err := strconv.ParseUint(text, 10, 64)
 	isNumber := err == nil
+	age, err := amount.ParseDuration(text)
+	isAge := err == nil && age%day == 0 && strings.Contains(text, "d") // 7200m may be meant as megabytes
 	switch {
 	case text == keepAll:
 		return Keep{}, nil
-	case isNumber && n == 0:
+	case isNumber && blocks == 0, isAge && age == 0:
 		return Keep{}, fmt.Errorf("%q keeps nothing: want 1 or more, or %q", text, keepAll)
-	case isNumber && isAge && n > maxDays:
+	case isAge && age > maxDays*day:
 		return Keep{}, fmt.Errorf("%q is too much: want at most %dd, or %q", text, maxDays, keepAll)
-	case isNumber && isAge:
-		return Keep{Age: time.Duration(n) * day}, nil
+	case isAge:
+		return Keep{Age: age}, nil
 	case isNumber:
-		return Keep{Blocks: n}, nil
+		return Keep{Blocks: blocks}, nil
 	}
 	size, err := amount.Sizes.Parse(text)
 	if err != nil || size == 0 {

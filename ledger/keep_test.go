@@ -15,7 +15,7 @@ func TestParseKeep(t *testing.T) {
 			t.Errorf("%q is %+v, written %q: %v", text, got, got, err)
 		}
 	}
-	for _, text := range []string{"", "0", "0d", "0GiB", "-1", "-1GiB", "1.5", "30 days", "30h", "200000d", "d", "50Gib", "everything", "99999999999999999999"} {
+	for _, text := range []string{"", "0", "0d", "0GiB", "-1", "-1GiB", "1.5", "1.5d", "-1d", "7200m", "30h", "200000d", "d", "50Gib", "everything", "99999999999999999999"} {
 		if got, err := ParseKeep(text); err == nil || !strings.Contains(err.Error(), `"all"`) || !strings.Contains(err.Error(), "want") {
 			t.Errorf("%q is %+v: %v, want an error that names the choices", text, got, err)
 		}

@@ -56,9 +56,10 @@ type linkBenchmark struct {
 	grapevine linkbench.Grapevine
 	comet     linkbench.Comet
 
-	protocol, loads string
-	bandwidth       scenario.Rate
-	txSize          scenario.Bytes
+	protocol  string
+	loads     []string
+	bandwidth scenario.Rate
+	txSize    scenario.Bytes
 }
 
 func benchLinksCommand(p *processRunner) *cobra.Command {
@@ -96,7 +97,7 @@ func (b *linkBenchmark) addFlags() {
 	f.DurationVar(&network.Link.Queue, "queue", link.DefaultQueue, "longest wait of a packet in the drop-tail queue of a link")
 	f.StringVar(&network.Congestion, "congestion", "bbr", "TCP's congestion control, such as bbr or cubic")
 
-	f.Var(cli.Text(&b.loads), "loads", "offered loads, separated by commas: shares of the link such as 25%, or rates such as 10mbit")
+	f.Var(cli.List(&b.loads), "loads", "offered loads, separated by commas: shares of the link such as 25%, or rates such as 10mbit")
 	f.Var(&b.txSize, "tx-size", "size of each payload")
 	f.Var(cli.Count(&b.cfg.Origins, 0, tunnet.MaxHosts), "origins", "number of nodes to which clients submit, which are the last ones; 0: all")
 	f.Var(cli.Duration(&b.cfg.Duration), "duration", "how long each load is measured")
@@ -129,7 +130,7 @@ func (b *linkBenchmark) configure() error {
 		return fmt.Errorf("--tx-size %v: want %d to %d bytes", b.txSize, throughput.MinSize, maxLinkTxSize)
 	}
 
-	loads, err := sweep.ParseLoads(cmp.Or(b.loads, defaultLinkLoads), b.bandwidth)
+	loads, err := sweep.ParseLoads(b.loads, defaultLinkLoads, b.bandwidth)
 	if err != nil {
 		return fmt.Errorf("--loads: %w", err)
 	}
@@ -144,7 +145,7 @@ func (b *linkBenchmark) configure() error {
 	l.Down = l.Up
 	cfg.TxSize = int(b.txSize)
 	cfg.Origins = cmp.Or(cfg.Origins, nodes)
-	cfg.EndsEarly = b.loads == ""
+	cfg.EndsEarly = len(b.loads) == 0
 	cfg.Patience = b.runner.timeout
 	return nil
 }
@@ -216,7 +217,7 @@ func (b *linkBenchmark) cometProgram(ctx context.Context) (string, error) {
 func (b *linkBenchmark) judge(result *linkbench.Result) error {
 	for _, curve := range result.Curves {
 		hasFailures := slices.ContainsFunc(curve.Points, func(p linkbench.Point) bool { return p.Failed > 0 })
-		if hasFailures && curve.Protocol == "grapevine" && b.loads != "" {
+		if hasFailures && curve.Protocol == "grapevine" && len(b.loads) > 0 {
 			return cli.CheckFailed(errors.New("the peers have not committed every payload, as listed"))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"reflect"
 	"slices"
 	"strconv"
@@ -187,6 +188,11 @@ func findScenario(name string, change func(*scenario.Scenario)) (scenario.Scenar
 	}
 	if err != nil {
 		return s, cli.Usage(err)
+	}
+
+	mayLackDown := s.Link.Up > s.Link.Down && s.Link.Down == scenario.Defaults().Link.Down
+	if mayLackDown {
+		fmt.Fprintf(os.Stderr, "note: link.up is %v, but link.down has its default of %v: set both for a symmetric link\n", s.Link.Up, s.Link.Down)
 	}
 	return s, nil
 }

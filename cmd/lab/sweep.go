@@ -30,6 +30,7 @@ links. The sweep replaces the scenario's tx_rate, and keeps its extra loads and 
 A load is carried if running peers refuse none of it, and 99 % of it reaches all peers in
 the time of --within. The help of lab run explains the other columns. By default the loads
 rise from 2 % to 120 % of the link, and end early after two that overload the network.
+Loads above 100,000 transactions a second are skipped, so a fast link needs a larger --tx-size.
 Only links are simulated: lab bench --throughput measures processors and disks.
 
 The baselines gossipsub and gossipsub-chunked always run in the world "packets", which takes
@@ -52,7 +53,8 @@ type sweeper struct {
 	worlds    []world
 	overrides []override
 
-	loads, picture   string
+	loads            []string
+	picture          string
 	origins          int
 	duration, within time.Duration
 
@@ -90,7 +92,7 @@ func sweepCommand(worlds []world) *cobra.Command {
 
 	f := cmd.Flags()
 	addOverrides(f, s.overrides)
-	f.Var(cli.Text(&s.loads), "loads", "offered loads, separated by commas: shares of the link such as 25%, or rates such as 10mbit")
+	f.Var(cli.List(&s.loads), "loads", "offered loads, separated by commas: shares of the link such as 25%, or rates such as 10mbit")
 	f.Var(cli.Count(&s.origins, 1, scenario.MaxPeers), "origins", "number of peers to which clients submit, which are the last ones")
 	f.Var(cli.Duration(&s.duration), "duration", "simulated time for which each load lasts")
 	f.Var(cli.Duration(&s.within), "within", "p99 latency up to which a load is carried; by default 20 one-way delays plus 0.5 s")
@@ -170,7 +172,7 @@ func (s *sweeper) prepare(base scenario.Scenario) ([]sweepSeries, error) {
 	if err != nil {
 		return nil, err
 	}
-	loads, err := sweep.ParseLoads(cmp.Or(s.loads, sweep.DefaultLoads), plan.LinkRate())
+	loads, err := sweep.ParseLoads(s.loads, sweep.DefaultLoads, plan.LinkRate())
 	if err != nil {
 		return nil, fmt.Errorf("--loads: %w", err)
 	}
@@ -220,7 +222,7 @@ func (s *sweeper) plan(base scenario.Scenario, protocol string, loads []scenario
 	if len(skipped) == 0 {
 		return series, nil
 	}
-	if s.loads != "" || len(series.plans) == 0 {
+	if len(s.loads) > 0 || len(series.plans) == 0 {
 		return series, skipped[0]
 	}
 	fmt.Fprintf(s.cmd.ErrOrStderr(), "%s: skipping %d of %d loads, such as %v\n", protocol, len(skipped), len(loads), skipped[0])
@@ -236,7 +238,7 @@ func (s *sweeper) play(series sweepSeries) error {
 	}
 
 	for i, plan := range series.plans {
-		if s.loads == "" && curve.IsSaturated() {
+		if len(s.loads) == 0 && curve.IsSaturated() {
 			fmt.Fprintf(log, "%s is overloaded: skipping the higher loads\n", series.protocol)
 			break
 		}

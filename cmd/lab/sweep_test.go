@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/cmd/lab/internal/sweep"
 )
 
@@ -42,6 +43,7 @@ func TestLargeSweepRefusesMistakesBeforeItRuns(t *testing.T) {
 		"--loads NaN%":                "want a share of the link",
 		"--loads 1kbit,2%":            "it has no transaction",
 		"--loads 2%,10gbit":           "a load of 10gbit",
+		"--loads 1kbit --loads 2%":    "it has no transaction",
 		"--origins 17":                "at most the 16 peers",
 		"--plot sweep.html":           ".svg or .png",
 		"--protocol grapevine,fabric": "has no transactions",
@@ -51,4 +53,11 @@ func TestLargeSweepRefusesMistakesBeforeItRuns(t *testing.T) {
 			t.Errorf("%s: standard output is %q", args, r.Out)
 		}
 	}
+}
+
+func TestLargeSweepReadsWhatItPrints(t *testing.T) {
+	dir := t.TempDir()
+	clitest.Write(t, "peers = 4\n[link]\nup = '100 Mbit/s'\n", dir, "up.toml")
+	r := lab(t, "sweep", filepath.Join(dir, "up.toml"), "--duration=1.00 s", "--tx-size=4KB", "--loss=1 %", "--loads=0.20 Mbit/s", "--loads=1 %")
+	r.Want(t, cli.ExitOK, "load 2 of 2", "link.down")
 }

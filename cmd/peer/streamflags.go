@@ -4,17 +4,18 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/internal/client/failover"
+	"grapevine/internal/text/amount"
 )
 
 const rangeHelp = `With --since, --until or --to, the command searches the whole chain unless --from is given.
-A time is now, today, yesterday, an age such as 90m, a date such as 2026-03-01, or a date
+A time is now, today, yesterday, an age such as 90m or 7d, a time of today such as 14:30,
+a date such as 2026-03-01, or a date
 with a time such as '2026-03-01 14:30'. A day stands for its beginning. Times are local,
 unless they have a zone as in 2026-03-01T14:30:00Z.`
 
@@ -62,38 +63,11 @@ func (f *streamFlags) timeFlag(name, text string, now time.Time) (time.Time, err
 		return time.Time{}, nil
 	}
 
-	t := parseMoment(text, now)
-	if t.IsZero() {
-		return t, cli.Usagef("--%s %q: want now, today, yesterday, an age such as 90m or 48h, or a time such as "+
-			"2026-03-01, '2026-03-01 14:30' or 2026-03-01T14:30:00Z", name, text)
+	t, err := amount.ParseTime(text, now)
+	if err != nil {
+		return t, cli.Usagef("--%s %q: %w", name, text, err)
 	}
 	return t, nil
-}
-
-// parseMoment reads a time as rangeHelp describes it, in the zone of now. It returns zero for other texts.
-func parseMoment(text string, now time.Time) time.Time {
-	year, month, day := now.Date()
-	switch text {
-	case "now":
-		return now
-	case "today":
-		return time.Date(year, month, day, 0, 0, 0, 0, now.Location())
-	case "yesterday":
-		return time.Date(year, month, day-1, 0, 0, 0, 0, now.Location())
-	}
-
-	age, err := time.ParseDuration(text)
-	if err == nil && age > 0 && !strings.HasPrefix(text, "+") { // a plus sign suggests the future
-		return now.Add(-age)
-	}
-
-	for _, layout := range []string{time.DateOnly, "2006-01-02 15:04", time.DateTime, toSecond} {
-		t, err := time.ParseInLocation(layout, strings.Replace(text, "T", " ", 1), now.Location())
-		if err == nil {
-			return t
-		}
-	}
-	return time.Time{}
 }
 
 // streamOutcome returns the error of a command whose stream has ended with err, which may be nil.

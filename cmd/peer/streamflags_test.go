@@ -7,35 +7,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/test/testkit"
 )
-
-func TestMomentsAreLocalUnlessTheyHaveAZone(t *testing.T) {
-	now := time.Date(2026, 3, 1, 0, 30, 0, 0, time.FixedZone("", 2*3600))
-	const invalid = "0001-01-01 00:00:00"
-	for text, want := range map[string]string{
-		"now":                           "2026-02-28 22:30:00",
-		"today":                         "2026-02-28 22:00:00",
-		"yesterday":                     "2026-02-27 22:00:00",
-		"90m":                           "2026-02-28 21:00:00",
-		"2026-01-02":                    "2026-01-01 22:00:00",
-		"2026-01-02 14:30":              "2026-01-02 12:30:00",
-		"2026-01-02T14:30:05Z":          "2026-01-02 14:30:05",
-		"2026-01-02 14:30:05.120-01:00": "2026-01-02 15:30:05", // as the commands print it
-		"":                              invalid,
-		"12":                            invalid,
-		"+1h":                           invalid,
-		"2026-02-30":                    invalid,
-	} {
-		if got := parseMoment(text, now).UTC().Format(time.DateTime); got != want {
-			t.Errorf("%q is %s, want %s", text, got, want)
-		}
-	}
-}
 
 func TestWatchCommandsHaveResultsRangesAndCheckpoints(t *testing.T) {
 	testkit.Slow(t)
@@ -55,6 +31,7 @@ func TestWatchCommandsHaveResultsRangesAndCheckpoints(t *testing.T) {
 	}
 
 	for line, pattern := range map[string]string{
+		"tx watch --since 7d --to 0002 --count 09":        `^.*"a=1"\n$`,
 		"tx watch --to 4 --successful":                    `^.*"a=1", code 0.*\n.*"c=3", code 0.*\n$`,
 		"tx watch --to 4 --from " + failed.Checkpoint:     `^.*"c=3"\n$`,
 		"tx watch --since 24h --until " + failed.Time:     `^.*"a=1"\n$`,

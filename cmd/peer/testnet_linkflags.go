@@ -84,7 +84,7 @@ func (f *linkFlags) setBandwidth(text string) error {
 }
 
 func parseLinkDelay(text string, least time.Duration) (time.Duration, error) {
-	d, err := time.ParseDuration(strings.ReplaceAll(text, " ", "")) // results have a space before the unit
+	d, err := amount.ParseDuration(text)
 	if err != nil || d < least || d > maxLinkDelay {
 		return 0, fmt.Errorf("want %v to %v, such as 50ms", least, maxLinkDelay)
 	}

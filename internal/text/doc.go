@@ -1,6 +1,6 @@
 // Package text groups the packages that read what people write, and hold the words of messages.
 //
-//   - amount: sizes and rates with units
+//   - amount: durations, times, sizes, rates and shares
 //   - errkind: kinds of errors, for exit codes
 //   - keytext, pemfile, textfile: keys, certificates and text files
 //   - logline: the log lines that other code parses

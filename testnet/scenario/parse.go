@@ -121,7 +121,7 @@ func parse(name string, text []byte) (Scenario, error) {
 		return s, fmt.Errorf("seed %d: want 0 to 2^63-1", seed)
 	}
 	// Missing keys keep their defaults.
-	if _, err := toml.Decode(string(text), &s); err != nil {
+	if err := decodeWithPercentages(text, raw, &s); err != nil {
 		return s, err
 	}
 	s.Name = cmp.Or(s.Name, name)
@@ -170,7 +170,7 @@ func isZero(v any) bool {
 	case float64:
 		return v == 0
 	case string:
-		d, notDuration := time.ParseDuration(v)
+		d, notDuration := amount.ParseDuration(v)
 		n, notRate := amount.Rates.Parse(v)
 		return notDuration == nil && d == 0 || notRate == nil && n == 0
 	}
@@ -336,9 +336,9 @@ func (t *Cycle) UnmarshalTOML(v any) error {
 	return nil
 }
 
-// Set parses a non-negative duration in Go's format.
+// Set parses a non-negative duration, such as 250ms, 1.5 s or 1d.
 func (d *Duration) Set(text string) error {
-	v, err := time.ParseDuration(text)
+	v, err := amount.ParseDuration(text)
 	if err != nil || v < 0 {
 		return fmt.Errorf("duration %q: want one such as 250ms, 1.5s or 2m", text)
 	}

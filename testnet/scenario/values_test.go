@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -52,7 +53,7 @@ func TestWhatIsNoAmount(t *testing.T) {
 			t.Errorf("the rate %q is %d, want an error", text, r)
 		}
 	}
-	for _, text := range []string{"", "5", "-5s", "5 s", "1d"} {
+	for _, text := range []string{"", "5", "-5s", "5 5s", "1y"} {
 		d := Duration(7)
 		if err := d.Set(text); err == nil || d != 7 {
 			t.Errorf("the duration %q is %s, want an error", text, d)
@@ -86,6 +87,33 @@ func TestErrorsOfAmounts(t *testing.T) {
 	} {
 		if err := new(Rate).Set(text); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%q: got %v\nwant %s", text, err, want)
+		}
+	}
+}
+
+func TestSharesMayBePercentages(t *testing.T) {
+	const text = `about = "5%"
+load = {warm = ["90%", 0]}
+link = {loss = "0.7 %", latency = "20 ms"}
+[[fault]]
+kind = "cut"
+at = "5s"
+for = "1s"
+share = "50%"`
+	numbers := strings.NewReplacer(`"90%"`, "0.9", `"0.7 %"`, "0.007", `"50%"`, "0.5")
+	want, _ := Parse("x", []byte(numbers.Replace(text)))
+	if got, err := Parse("x", []byte(text)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v\nwant %+v", got, err, want)
+	}
+
+	for _, c := range []struct{ right, wrong, says string }{
+		{"0.7 %", "101%", `loss: share "101%"`},
+		{"50%", "0%", "selects no peer"},
+		{"20 ms", "20", `toml (last key "link.latency")`},
+	} {
+		_, err := Parse("x", []byte(strings.Replace(text, c.right, c.wrong, 1)))
+		if err == nil || !strings.Contains(err.Error(), c.says) {
+			t.Errorf("%s: got %v, want %s", c.wrong, err, c.says)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%q is %d, %v: want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "KiB", "-1", "1KB", "0.5B", "1,5MiB", "1.5", "x", "9223372036854775807KiB"} {
+	for _, text := range []string{"", "KiB", "-1", "1Kb", "0.5B", "1,5MiB", "1.5", "x", "9223372036854775807KiB"} {
 		if got, err := sized(text); err == nil {
 			t.Errorf("%q is %d: want an error", text, got)
 		}

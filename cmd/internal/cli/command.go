@@ -25,6 +25,7 @@ func Root(cmd *cobra.Command, children ...*cobra.Command) *cobra.Command {
 	cmd.AddCommand(&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: exitHelp})
 	addSections(cmd)
 	completeValues(cmd)
+	adaptPlainFlags(cmd)
 	wrapHelp(cmd)
 	cmd.SetUsageTemplate(strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", helpWidth)))
 	return cmd

@@ -235,7 +235,7 @@ func numberFromTOML(in any) (string, error) {
 	return strconv.FormatInt(n, 10), nil
 }
 
-// Duration returns a value for a duration, in Go's syntax.
+// Duration returns a value for a duration that is not negative.
 func Duration(to *time.Duration) Value { return durationValue{to} }
 
 type durationValue struct{ to *time.Duration }
@@ -245,7 +245,7 @@ func (v durationValue) Type() string   { return "duration" }
 func (v durationValue) ToTOML() string { return strconv.Quote(v.String()) }
 
 func (v durationValue) Set(s string) error {
-	d, err := time.ParseDuration(strings.TrimSpace(s))
+	d, err := amount.ParseDuration(s)
 	if err != nil || d < 0 {
 		return errors.New(`want a duration such as 250ms, 1.5s or 2m`)
 	}

@@ -1,10 +1,11 @@
-// Package amount parses and formats sizes, rates and shares, such as 64KiB, 50mbit and 1%, for flags,
-// settings and scenarios.
+// Package amount parses and formats durations, times, sizes, rates and shares, such as 7d, 14:30, 64KiB, 50mbit and 1%,
+// for flags, settings and scenarios.
 //
 // This package is for contributors.
 package amount
 
 import (
+	"cmp"
 	"fmt"
 	"math/big"
 	"slices"
@@ -37,6 +38,9 @@ var (
 		isRateUnit}
 )
 
+// otherSpellings has further names of units. They are case-sensitive, since tc(8) takes mbps for megabytes a second.
+var otherSpellings = map[string]string{"KB": "kB", "Kbps": "kbit", "Mbps": "mbit", "Gbps": "gbit"}
+
 // isRateUnit reports whether a text names a unit of rates, as flags write it (mbit) or as results do (Mbit/s).
 func isRateUnit(name, text string) bool {
 	return strings.EqualFold(name, strings.TrimSuffix(text, "/s"))
@@ -45,13 +49,14 @@ func isRateUnit(name, text string) bool {
 // maxDigits is the maximum length of a number. No valid amount is longer.
 const maxDigits = 20
 
-// Parse parses a decimal number with a unit, without rounding. The amount must be a whole number of the
-// smallest unit. Zero needs no unit.
+// Parse parses a decimal number with a unit. A fraction of a larger unit is rounded down, since results print sizes such
+// as 1.2 MiB. The smallest unit has no fractions. Zero needs no unit.
 func (m Measure) Parse(text string) (int64, error) {
 	afterNumber := strings.TrimLeft(text, " +-.0123456789")
 	number := strings.TrimSpace(strings.TrimSuffix(text, afterNumber))
 	name := strings.TrimSpace(afterNumber) // of the unit
-	at := slices.IndexFunc(m.units, func(u unit) bool { return m.sameUnit(u.name, name) })
+	usualName := cmp.Or(otherSpellings[name], name)
+	at := slices.IndexFunc(m.units, func(u unit) bool { return m.sameUnit(u.name, usualName) })
 	n, ok := parseNumber(number)
 	switch {
 	case strings.Contains(text, ","):
@@ -67,14 +72,17 @@ func (m Measure) Parse(text string) (int64, error) {
 	case at < 0:
 		return 0, fmt.Errorf("%s %q: there is no unit %q: want %s", m.name, text, name, m.unitNames())
 	}
+
 	n.Mul(n, new(big.Rat).SetInt64(m.units[at].size))
-	if !n.IsInt() {
+	whole := new(big.Int).Quo(n.Num(), n.Denom())
+	mayRound := m.units[at].size > 1 && whole.Sign() > 0
+	if !n.IsInt() && !mayRound {
 		return 0, fmt.Errorf("%s %q: want a whole number of %s", m.name, text, m.smallest)
 	}
-	if !n.Num().IsInt64() {
+	if !whole.IsInt64() {
 		return 0, fmt.Errorf("%s %q is too much: want less than 2^63 %s", m.name, text, m.smallest)
 	}
-	return n.Num().Int64(), nil
+	return whole.Int64(), nil
 }
 
 // parseNumber parses a decimal number with an optional minus sign and an optional decimal point.

@@ -7,7 +7,10 @@ import (
 )
 
 // ParseShare parses a share from 0 to 1, written as a number or as a percentage: 0.25, 25% or 25 %.
-func ParseShare(text string) (float64, error) {
+func ParseShare(text string) (float64, error) { return ParseShareUpTo(text, 1) }
+
+// ParseShareUpTo is ParseShare with another upper bound, for shares that may exceed the whole.
+func ParseShareUpTo(text string, most float64) (float64, error) {
 	number, isPercentage := strings.CutSuffix(strings.TrimSpace(text), "%")
 	number = strings.TrimSpace(number)
 	if isPercentage {
@@ -15,9 +18,9 @@ func ParseShare(text string) (float64, error) {
 	}
 
 	share, err := strconv.ParseFloat(number, 64)
-	isShare := err == nil && share >= 0 && share <= 1 // false for NaN
+	isShare := err == nil && share >= 0 && share <= most // false for NaN
 	if !isShare {
-		return 0, fmt.Errorf("share %q: want a number from 0 to 1, or 0%% to 100%%", text)
+		return 0, fmt.Errorf("share %q: want a number from 0 to %g, or 0%% to %s", text, most, FormatShare(most))
 	}
 	return share, nil
 }

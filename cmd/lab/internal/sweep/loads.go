@@ -3,10 +3,11 @@ package sweep
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
-	"strconv"
 	"strings"
 
+	"grapevine/internal/text/amount"
 	"grapevine/testnet/scenario"
 )
 
@@ -17,10 +18,15 @@ const DefaultLoads = "2%,5%,10%,15%,20%,30%,40%,50%,60%,70%,80%,90%,100%,120%"
 const maxPercent = 1000
 
 // ParseLoads reads a list of rates and of percentages of a link's rate. It returns distinct rates, ascending.
-func ParseLoads(list string, link scenario.Rate) ([]scenario.Rate, error) {
+// Without a list it reads the defaults, which are separated by commas.
+func ParseLoads(list []string, defaults string, link scenario.Rate) ([]scenario.Rate, error) {
+	if len(list) == 0 {
+		list = strings.Split(defaults, ",")
+	}
+
 	var loads []scenario.Rate
-	for text := range strings.SplitSeq(list, ",") {
-		load, ok := parseLoad(strings.TrimSpace(text), link)
+	for _, text := range list {
+		load, ok := parseLoad(text, link)
 		if !ok || load <= 0 {
 			return nil, fmt.Errorf("%q: want a share of the link such as 25%%, up to %d%%, or a rate such as 10mbit", text, maxPercent)
 		}
@@ -31,13 +37,12 @@ func ParseLoads(list string, link scenario.Rate) ([]scenario.Rate, error) {
 }
 
 func parseLoad(text string, link scenario.Rate) (load scenario.Rate, ok bool) {
-	number, isShare := strings.CutSuffix(text, "%")
-	if !isShare {
+	if !strings.HasSuffix(text, "%") {
 		err := load.Set(text)
 		return load, err == nil
 	}
-	percent, err := strconv.ParseFloat(number, 64)
-	return scenario.Rate(float64(link) * percent / 100), err == nil && percent <= maxPercent
+	share, err := amount.ParseShareUpTo(text, maxPercent/100)
+	return scenario.Rate(math.Round(float64(link) * share)), err == nil
 }
 
 // UseTransactions makes a scenario one of users' transactions, and removes its bounds, which hold for one load only.

@@ -60,9 +60,9 @@ func (w *blockWatch) run(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 
-	peers, err := w.at.dial()
+	peers, err := w.at.dialForStream()
 	if err != nil {
-		return err
+		return streamOutcome(cmd, stream, err)
 	}
 	defer peers.Close()
 

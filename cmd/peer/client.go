@@ -26,7 +26,7 @@ func printMessage(o *cli.Output, cmd *cobra.Command, m proto.Message, table func
 	}
 	text, err := codec.Line(m)
 	if err == nil {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n", text)
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), cli.Escape(string(text)))
 	}
 	return err
 }
@@ -100,7 +100,7 @@ func membersCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "members [PEER]",
 		Short: "Show the members that a node knows, or details of one member",
-		Long: `Show the members that a node knows. With PEER, which is a peer ID or a part of one, show
+		Long: `Show the members that a node knows. With PEER, which is a peer ID, a part of one or a name, show
 details of this member: the reason for its state, the peers that suspect it now, and the
 peers that suspected it at earlier changes of its state.
 
@@ -199,7 +199,7 @@ func totalRows(n *apipb.GetNetworkResponse) []totalRow {
 // nothing is printed.
 func printNote(w io.Writer, note string) {
 	if note != "" {
-		fmt.Fprintln(w, "note: "+note)
+		fmt.Fprintln(w, "note: "+cli.EscapeLine(note))
 	}
 }
 

@@ -144,3 +144,37 @@ func TestSignedOutputIsSubmittedAsItIs(t *testing.T) {
 		run("tx sign --file signed --binary").Want(t, cli.ExitOK, "signed again")
 	}
 }
+
+func TestFileNameAsPayloadGetsAWarning(t *testing.T) {
+	dir := t.TempDir()
+	d := newDesk(t)
+	clitest.Write(t, "one\n", dir, "orders.txt")
+
+	peerIn(t, dir, "tx submit orders.txt --api "+d.addr).Want(t, cli.ExitOK, "--file")
+	r := peerIn(t, dir, "tx submit other.txt --api "+d.addr).Want(t, cli.ExitOK)
+	if strings.Contains(r.Err, "--file") || !slices.Equal(d.taken(), []string{"orders.txt", "other.txt"}) {
+		t.Errorf("the node has got %q, and the second command says %s", d.taken(), r.Err)
+	}
+}
+
+func TestRefusalsOfTheApplicationAreEscaped(t *testing.T) {
+	dir := t.TempDir()
+	d := newDesk(t)
+	clitest.Write(t, "odd:\x1b[2J\n", dir, "lines")
+	clitest.Write(t, fmt.Sprintf(`{"version": 1, "peers": [{"api": %q}]}`, d.addr), dir, "testnet.json")
+
+	for _, line := range []string{"tx submit --file lines --api " + d.addr, "testnet submit lines --dir ."} {
+		r := peerIn(t, dir, line).Want(t, cli.ExitRefused)
+		wantTexts(t, r.Out+r.Err, `odd:\x1b[2J\nforged`)
+	}
+}
+
+func TestRepeatedSignedTransactionIsKnownAlready(t *testing.T) {
+	testkit.Slow(t)
+	n := newClientNetwork(t)
+	signed := peer(t, "tx", "sign", "a=1", "--key", n.keyFile, "--api", n.api).Want(t, cli.ExitOK).Out
+	for _, want := range []string{"1 accepted, 0 known", "0 accepted, 1 known"} {
+		r := peer(t, "tx", "submit", strings.TrimSpace(signed), "--signed", "--wait", "--api", n.api).Want(t, cli.ExitOK)
+		wantTexts(t, r.Out, want)
+	}
+}

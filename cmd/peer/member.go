@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,20 +14,43 @@ import (
 	"grapevine/cmd/internal/cli"
 )
 
-// printMember prints what a node knows about the member whose peer ID contains idPart.
-func printMember(cmd *cobra.Command, out *cli.Output, client *api.Client, members []*apipb.Member, idPart string) error {
-	found := slices.DeleteFunc(slices.Clone(members), func(m *apipb.Member) bool { return !strings.Contains(m.PeerId, asPeerID(idPart)) })
-	if len(found) == 0 {
-		return cli.NotFound(fmt.Errorf("none of the %d members has %q in its ID; see peer members", len(members), idPart))
+// findMember returns the only member whose peer ID contains a text, or else the only one with that name. IDs come first,
+// since any member can claim any name.
+func findMember(members []*apipb.Member, text string) (*apipb.Member, error) {
+	var byID, byName []*apipb.Member
+	for _, m := range members {
+		if strings.Contains(m.PeerId, asPeerID(text)) {
+			byID = append(byID, m)
+		}
+		if m.Name != "" && m.Name == text {
+			byName = append(byName, m)
+		}
 	}
-	if len(found) > 1 {
-		return cli.Usagef("%d of the %d members have %q in their IDs: want a part that only one ID has; see peer members", len(found), len(members), idPart)
+
+	switch {
+	case len(byID) == 1:
+		return byID[0], nil
+	case len(byName) == 1:
+		return byName[0], nil
+	case len(byName) > 1:
+		return nil, cli.Usagef("%d members have the name %q: want a peer ID; see peer members", len(byName), text)
+	case len(byID) > 1:
+		return nil, cli.Usagef("%d of the %d members have %q in their IDs: want a part that only one ID has; see peer members", len(byID), len(members), text)
 	}
-	got, err := client.Member(cmd.Context(), found[0].PeerId)
+	return nil, cli.NotFound(fmt.Errorf("none of the %d members has %q in its ID or as its name; see peer members", len(members), text))
+}
+
+// printMember prints what a node knows about the member that findMember selects.
+func printMember(cmd *cobra.Command, out *cli.Output, client *api.Client, members []*apipb.Member, text string) error {
+	found, err := findMember(members, text)
 	if err != nil {
 		return err
 	}
-	return printMessage(out, cmd, got, func(w io.Writer) { memberTable(w, got, found[0].Self) })
+	got, err := client.Member(cmd.Context(), found.PeerId)
+	if err != nil {
+		return err
+	}
+	return printMessage(out, cmd, got, func(w io.Writer) { memberTable(w, got, found.Self) })
 }
 
 // memberTable prints what a node knows about a member, which may be the node itself.

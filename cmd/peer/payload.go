@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"slices"
 	"strings"
 
@@ -91,6 +92,10 @@ func (p *payloads) open(cmd *cobra.Command, args []string, maxBytes int) (*input
 		}
 	} else if len(payload) > maxBytes {
 		return nil, cli.Refused(fmt.Errorf("the payload has %d bytes: the network accepts at most %d", len(payload), maxBytes))
+	}
+
+	if info, err := os.Stat(args[0]); err == nil && !info.IsDir() {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the payload is the text %q: for the content of that file, use --file\n", args[0])
 	}
 	return &input{cmd: cmd, from: p, lines: []traffic.Line{{Payload: payload}}}, nil
 }

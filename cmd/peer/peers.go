@@ -2,12 +2,15 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"grapevine/cmd/internal/cli"
 	"grapevine/internal/client/apicall"
 	"grapevine/internal/client/failover"
 )
@@ -85,4 +88,32 @@ func (l *peerList) dial() (*failover.Peers, error) {
 		cfg.Nodes = append(cfg.Nodes, apicall.Of(client))
 	}
 	return failover.New(cfg), nil
+}
+
+// streamPatience is how long a stream waits for a node to return, as in the client libraries.
+const streamPatience = time.Minute
+
+// dialForStream returns a client that outlasts a restart of its nodes. A wrong address still fails at once.
+func (l *peerList) dialForStream() (*failover.Peers, error) {
+	peers, err := l.dial()
+	if err != nil {
+		return nil, err
+	}
+
+	_, err = peers.Status(l.one.cmd.Context())
+	switch cli.ExitCode(err) { // other errors are left to the stream, since a proxy may allow only that
+	case cli.ExitOK:
+		keepTrying(l.one.cmd, peers, streamPatience)
+	case cli.ExitUnreachable:
+		peers.Close()
+		return nil, err
+	}
+	return peers, nil
+}
+
+// keepTrying makes a client wait for its nodes when all have failed, and say so.
+func keepTrying(cmd *cobra.Command, peers *failover.Peers, patience time.Duration) {
+	peers.KeepTrying(patience, func(cause error) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: retrying for up to %s: %s\n", cli.FormatDuration(patience), cli.Escape(cause.Error()))
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"grapevine/api"
+	"grapevine/app"
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
@@ -89,6 +90,8 @@ func (d *desk) take(g *genesis.Genesis, txs []*block.Tx) ([]mempool.Verdict, err
 		d.seen = append(d.seen, payload)
 		verdicts[i].Status = mempool.Accepted
 		switch {
+		case strings.HasPrefix(payload, "odd:"):
+			verdicts[i] = mempool.Verdict{Status: mempool.Refused, Err: &app.Refusal{Result: app.Result{Code: 1, Log: payload + "\nforged"}}}
 		case strings.HasPrefix(payload, "odd"):
 			verdicts[i] = mempool.Verdict{Status: mempool.Refused, Err: errors.New("too odd")}
 		case !strings.HasPrefix(payload, "late"):

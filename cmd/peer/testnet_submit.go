@@ -326,7 +326,7 @@ func (s *lineSubmission) print(w io.Writer) {
 func (s *lineSubmission) verdict() error {
 	var failures []string
 	if s.res.Refused > 0 {
-		failures = append(failures, fmt.Sprintf("%d were refused (%s)", s.res.Refused, s.reason))
+		failures = append(failures, fmt.Sprintf("%d were refused (%s)", s.res.Refused, cli.EscapeLine(s.reason)))
 	}
 	if s.res.Expired > 0 {
 		failures = append(failures, fmt.Sprintf("%d have expired before a block had them", s.res.Expired))

@@ -51,7 +51,8 @@ The argument is the payload of one transaction. With --file, each line of the fi
 payload; with -, each line of the standard input. The text is UTF-8, with or without a
 byte order mark; empty lines are skipped. With --raw-lines the lines may have any bytes.
 With --binary the whole file is one payload. Several --file flags add up. If a pipe stays
-open for more than a second, its lines are submitted as they arrive.
+open for more than a second, its lines are submitted as they arrive. The command then
+waits up to --timeout for a node that restarts.
 
 With --signed the input is the output of peer tx sign, in any of its encodings, and is
 submitted as it is. Otherwise the command signs with --key, and creates that file if it does
@@ -89,7 +90,7 @@ file: do not submit its input again.`,
 		rejects: rejectsFlag(cmd),
 		keyPath: keyFlag(cmd),
 		wait:    cmd.Flags().Bool("wait", false, "wait until all transactions are in blocks"),
-		timeout: cmd.Flags().Duration("timeout", time.Minute, "time limit for --wait, and for retries while the node's pool is full"),
+		timeout: cmd.Flags().Duration("timeout", time.Minute, "time limit for --wait, and for retries while the node's pool is full or an open pipe has no node"),
 		out:     cli.OutputFlag(cmd),
 	}
 	cmd.Flags().BoolVar(&s.from.signed, "signed", false, "the input is the output of peer tx sign: submit it as it is")
@@ -174,6 +175,7 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 	tally := &submitTally{out: s.out, cmd: cmd, waits: *s.wait, streams: in.isOpen()}
 	if tally.streams {
 		signal.Ignore(syscall.SIGPIPE) // the rejects must be written even if the output's reader has exited
+		keepTrying(cmd, peers, *s.timeout)
 	}
 	err = in.each("sent", func(lines []traffic.Line) error {
 		res, err := s.deliver(cmd, peers, key, lines)
@@ -294,7 +296,8 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 			if v.InDoubt || *s.wait {
 				signed = failover.Signed{Tx: txs[i], At: reached}
 			}
-			res.add(txs[i], v.TxVerdict, batch[i])
+			isRepeated := s.from.signed && v.Height > 0 && v.Height <= status.Height
+			res.add(txs[i], v.TxVerdict, batch[i], isRepeated)
 			res.signed = append(res.signed, signed)
 		}
 		if err != nil {
@@ -310,8 +313,8 @@ func (r *submitResult) incomplete(lines []traffic.Line, err error) error {
 	return fmt.Errorf("after %d of %d transactions: %w", len(r.Txs)-r.Unanswered, len(lines), err)
 }
 
-// add records the node's verdict on a transaction.
-func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line traffic.Line) {
+// add records the node's verdict on a transaction. A repeated one is in a block from before its submission.
+func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line traffic.Line, isRepeated bool) {
 	r.Txs = append(r.Txs, submittedTx{
 		ID:     t.ID().String(),
 		Status: v.Status,
@@ -325,6 +328,8 @@ func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line traffic.Line) {
 	})
 
 	switch {
+	case isRepeated:
+		r.Duplicate++
 	case v.Status == api.StatusAccepted, v.Height > 0: // only a submission that has waited gets a height
 		r.Accepted++
 	case v.Status == api.StatusDuplicate, v.Status == api.StatusCommitted:
@@ -386,7 +391,7 @@ func (t submittedTx) statusText() string {
 		text = "dropped"
 	}
 	if t.Reason != "" {
-		text += ": " + t.Reason
+		text += ": " + cli.EscapeLine(t.Reason)
 	}
 	if (t.failed() || t.inDoubt()) && t.Line > 0 {
 		text = fmt.Sprintf("line %d, %s", t.Line, text)
@@ -423,7 +428,7 @@ digits of its ID are enough, as long as no other ID begins with them.`,
 		}
 		switch {
 		case t.Code != "":
-			return cli.NotFound(fmt.Errorf("the node at %s has dropped transaction %s: %s", client.Addr(), args[0], t.Reason))
+			return cli.NotFound(fmt.Errorf("the node at %s has dropped transaction %s: %s", client.Addr(), args[0], cli.EscapeLine(t.Reason)))
 		case t.Status == api.StatusUndetermined:
 			return cli.NotFound(fmt.Errorf("the node at %s has not found transaction %s: it is %s", client.Addr(), args[0], t.Reason))
 		case t.Status == api.StatusUnknown:

@@ -107,7 +107,7 @@ func (t *submitTally) printTxs() error {
 				separator = txsOpening
 			}
 			element, _ := json.Marshal(tx) // it has only plain fields
-			fmt.Fprintf(w, "%s%s", separator, element)
+			fmt.Fprintf(w, "%s%s", separator, cli.Escape(string(element)))
 		} else if showsAll || tx.failed() || tx.inDoubt() {
 			fmt.Fprintf(w, "%s  %s\n", tx.ID, tx.statusText())
 		}

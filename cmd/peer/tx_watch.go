@@ -101,9 +101,9 @@ func (w *txWatch) run(cmd *cobra.Command, _ []string) error {
 		return cli.Usagef("--sender is empty: give a key, or leave the flag out to see all senders")
 	}
 
-	peers, err := w.at.dial()
+	peers, err := w.at.dialForStream()
 	if err != nil {
-		return err
+		return streamOutcome(cmd, stream, err)
 	}
 	defer peers.Close()
 	return streamOutcome(cmd, stream, w.follow(cmd, peers, stream))

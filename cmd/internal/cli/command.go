@@ -130,7 +130,7 @@ func execute(ctx context.Context, root *cobra.Command, args []string, report []f
 			return code
 		}
 	}
-	fmt.Fprintf(os.Stderr, "%s: %v\n", cmd.CommandPath(), err)
+	fmt.Fprintf(os.Stderr, "%s: %s\n", cmd.CommandPath(), Escape(err.Error()))
 	if code == ExitUsage {
 		fmt.Fprintf(os.Stderr, "See %s --help.\n", cmd.CommandPath())
 	}

@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"os"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -32,12 +34,17 @@ func (o *Output) Print(cmd *cobra.Command, data any, table func(w io.Writer)) er
 // IsJSON reports whether JSON is selected.
 func (o *Output) IsJSON() bool { return o.format == "json" }
 
-// Write writes data as JSON, or calls text, whose output it does not align.
-func (o *Output) Write(cmd *cobra.Command, data any, text func(w io.Writer) error) error {
+// Write writes data as JSON, or calls text, whose output it does not align. It applies Escape to both.
+func (o *Output) Write(cmd *cobra.Command, data any, text func(w io.Writer) error) (err error) {
+	var b strings.Builder
 	if o.IsJSON() {
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(data)
+		err = json.NewEncoder(&b).Encode(data)
+	} else {
+		err = text(&b)
 	}
-	return text(cmd.OutOrStdout())
+
+	_, writeErr := io.WriteString(cmd.OutOrStdout(), Escape(b.String()))
+	return cmp.Or(err, writeErr)
 }
 
 // Terminal reports whether f is a terminal.

@@ -48,6 +48,7 @@ type Peers struct {
 
 	nodes    []*apicall.Node
 	patience time.Duration
+	onOutage func(error) // see KeepTrying; may be nil
 	// alone means that there is one peer, no retry, and no network to hold it against. Calls then pass straight through.
 	alone bool
 
@@ -73,6 +74,14 @@ func New(cfg Config) *Peers {
 
 // One returns a client of a single node, which does not retry after errors.
 func One(node *apicall.Node) *Peers { return New(Config{Nodes: []*apicall.Node{node}}) }
+
+// KeepTrying sets the patience of later operations, which call onOutage when they begin to wait for a peer. No operation may
+// be in progress.
+func (p *Peers) KeepTrying(patience time.Duration, onOutage func(error)) {
+	p.patience = patience
+	p.onOutage = onOutage
+	p.alone = p.alone && patience <= 0
+}
 
 // Handle refers to a Peers. An exported type that embeds it gains no exported name.
 type Handle struct{ target *Peers }

@@ -228,6 +228,10 @@ func (t *tour) nextRound(ctx context.Context) error {
 	if t.timedOut {
 		t.timeout, t.timedOut = max(answerTimeout, min(2*t.timeout, t.peers.patience-time.Since(t.since))), false
 	}
+	isFirstPause := t.pause == 0
+	if isFirstPause && t.peers.onOutage != nil {
+		t.peers.onOutage(t.failure())
+	}
 	t.pause = min(max(2*t.pause, firstPause), lastPause)
 	if err := apicall.Sleep(ctx, max(t.pause, asked)); err != nil {
 		return errors.Join(err, t.failure())

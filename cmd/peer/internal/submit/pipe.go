@@ -202,10 +202,14 @@ func (p *Pipe) take(format Format, maxBytes int) ([]traffic.Line, error) {
 	return lines, nil
 }
 
-// complete returns the size of the complete lines, or raw transactions, at the start of data.
+// complete returns the size of the complete lines, JSON objects or raw transactions at the start of data.
 func (f Format) complete(data []byte) int {
 	if !f.isRawSigned(data) {
-		return bytes.LastIndexByte(data, '\n') + 1
+		lines := data[:bytes.LastIndexByte(data, '\n')+1]
+		if f == Signed {
+			lines = withoutOpenObject(lines)
+		}
+		return len(lines)
 	}
 	size := 0
 	for {

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"iter"
 	"slices"
 	"strings"
 
@@ -26,10 +27,16 @@ const (
 	hexPrefix = "0100"
 )
 
-// LooksSigned reports whether a payload is itself the output of peer tx sign.
+func hasSignedPrefix(data []byte) bool {
+	return slices.ContainsFunc(signedPrefixes, func(prefix string) bool { return bytes.HasPrefix(data, []byte(prefix)) })
+}
+
+// LooksSigned reports whether a payload is itself the output of peer tx sign, or a transaction's line in indented JSON.
 func LooksSigned(payload []byte) bool {
-	hasPrefix := func(prefix string) bool { return bytes.HasPrefix(payload, []byte(prefix)) }
-	if !slices.ContainsFunc(signedPrefixes, hasPrefix) {
+	if element, isQuoted := bytes.CutPrefix(bytes.TrimSpace(payload), []byte(`"`)); isQuoted {
+		payload = bytes.TrimRight(element, `",`)
+	}
+	if !hasSignedPrefix(payload) {
 		return false
 	}
 	_, err := parseSigned(payload)
@@ -52,6 +59,9 @@ func DecodeSigned(text []byte) (*block.Tx, error) {
 func readSigned(in io.Reader) ([]traffic.Line, error) {
 	file, err := textfile.ReadAllBulk(in, func(head []byte) error {
 		_, err := parseSigned(head[:cmp.Or(Signed.complete(head), len(head))])
+		if errors.Is(err, errOpenObject) { // it may end after the head
+			return nil
+		}
 		return err
 	})
 	if err != nil {
@@ -74,10 +84,14 @@ func parseSigned(file []byte) (lines []traffic.Line, err error) {
 		return nil, err
 	}
 
-	for number, line := range textfile.Lines(text) {
+	for number, line := range records(text) {
 		txs, err := signedIn(line)
 		if err != nil {
-			return nil, errkind.Usagef("line %d is not what peer tx sign writes (%w): for payloads, leave --signed out", number, err)
+			remedy := "for payloads, leave --signed out"
+			if len(lines) > 0 || hasSignedPrefix([]byte(line)) {
+				remedy = "the input seems truncated or damaged, so copy it again"
+			}
+			return nil, errkind.Usagef("line %d is not what peer tx sign writes (%w): %s", number, err, remedy)
 		}
 		for _, tx := range txs {
 			lines = append(lines, traffic.Line{Number: number, Payload: []byte(tx)})
@@ -86,8 +100,58 @@ func parseSigned(file []byte) (lines []traffic.Line, err error) {
 	return lines, nil
 }
 
+// records yields the lines of a text with their numbers. It joins the lines of an indented JSON object, which has no inner objects.
+func records(text []byte) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		var record strings.Builder
+		first := 0
+		for number, line := range textfile.Lines(text) {
+			if record.Len() == 0 {
+				first = number
+			}
+			record.WriteString(line)
+			if isOpenObject(record.String()) {
+				continue
+			}
+
+			if !yield(first, record.String()) {
+				return
+			}
+			record.Reset()
+		}
+		if record.Len() > 0 {
+			yield(first, record.String())
+		}
+	}
+}
+
+var errOpenObject = errors.New("its JSON object has no end")
+
+func isOpenObject(text string) bool {
+	return strings.HasPrefix(text, "{") && !strings.HasSuffix(text, "}")
+}
+
+// withoutOpenObject returns whole lines without those of a last JSON object that has not ended yet.
+func withoutOpenObject(lines []byte) []byte {
+	brace := bytes.LastIndexAny(lines, "{}")
+	if brace < 0 || lines[brace] == '}' {
+		return lines
+	}
+
+	start := bytes.LastIndexByte(lines[:brace], '\n') + 1
+	isInComment := bytes.ContainsRune(lines[start:brace], '#')
+	if isInComment {
+		return lines
+	}
+	return lines[:start]
+}
+
 // signedIn returns the checked transactions of a line: the line itself, or those in the body of a request.
 func signedIn(line string) ([]string, error) {
+	if isOpenObject(line) {
+		return nil, errOpenObject
+	}
+
 	var body struct{ Txs []string }
 	if !strings.HasPrefix(line, "{") {
 		body.Txs = []string{line}

@@ -166,7 +166,7 @@ func (s *ordererStatus) tooFew(now time.Time) string {
 
 // isolation returns the message for a node without neighbours.
 func (s *ordererStatus) isolation() string {
-	return fmt.Sprintf("%v, so it reaches no quorum of the orderers: check its network and the setting bootstrap, and that other peers run", s.isolated)
+	return fmt.Sprintf("%v, so it reaches no quorum of the orderers: peer check names the cause, such as its network, its genesis or the setting bootstrap", s.isolated)
 }
 
 // absence says why the orderer does not count as running.

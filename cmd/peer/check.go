@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -42,11 +43,14 @@ func peerCheckCommand() *cobra.Command {
 		Short: "Check a peer and its network, and name what is wrong",
 		Long:  checkHelp,
 		Example: `  peer check --home alice
+  peer check --dir .testnet --peer 1
   peer check --home alice -o json | jq '.checks[] | select(.level == "fail")'`,
 		Args: cobra.NoArgs,
 	}
-	var home string
-	homeFlag(cmd, &home)
+	at := &target{cmd: cmd, peer: "0", dir: dirFlag(cmd)}
+	homeFlag(cmd, &at.home)
+	cmd.Flags().Lookup("dir").Usage = "check a peer of the testnet in this directory, instead of --home"
+	at.addPeerFlag()
 	out := cli.OutputFlag(cmd)
 
 	s := defaultSettings()
@@ -56,7 +60,8 @@ func peerCheckCommand() *cobra.Command {
 	}
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := checkHome(home); err != nil {
+		home, err := at.selectedHome()
+		if err != nil {
 			return err
 		}
 		if _, err := os.Stat(home); err != nil {
@@ -77,6 +82,28 @@ func peerCheckCommand() *cobra.Command {
 	return cmd
 }
 
+// selectedHome returns the directory of --home, or the home of a testnet's peer.
+func (t *target) selectedHome() (string, error) {
+	given := t.cmd.Flags().Changed
+	if !given("dir") && !given("peer") {
+		return t.home, checkHome(t.home)
+	}
+	if given("home") {
+		return "", cli.Usagef("--home and a testnet's peer: select the node in one way")
+	}
+
+	n, err := openNetwork(*t.dir)
+	if err != nil {
+		return "", err
+	}
+	defer n.close()
+	i, err := n.peer(t.cmd.Context(), t.peer)
+	if err != nil {
+		return "", err
+	}
+	return n.Peers[i].Home, nil
+}
+
 func runChecks(cmd *cobra.Command, s *settings, home string) check.Lines {
 	cfg, err := s.loadHome(home, cmd.Flags())
 	if err == nil {
@@ -93,16 +120,23 @@ func runChecks(cmd *cobra.Command, s *settings, home string) check.Lines {
 	return check.Run(cmd.Context(), check.Peer{Config: cfg, AppAddress: s.App})
 }
 
+// table prints each remedy once, with a number by which later lines refer to it.
 func (r checkReport) table(w io.Writer) {
+	var remedies []string
 	for _, l := range r.Checks {
 		level := string(l.Level)
 		if l.Level == check.Warn || l.Level == check.Fail {
 			level = strings.ToUpper(level)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s: %s\n", level, l.Topic, l.Tried, l.Result)
-		if l.Next != "" {
-			fmt.Fprintf(w, "\t\tnext: %s\n", l.Next)
+		fmt.Fprintf(w, "%s\t%s\t%s: %s", level, l.Topic, l.Tried, l.Result)
+
+		if earlier := slices.Index(remedies, l.Next); earlier >= 0 {
+			fmt.Fprintf(w, "; see [%d]", earlier+1)
+		} else if l.Next != "" {
+			remedies = append(remedies, l.Next)
+			fmt.Fprintf(w, "\n\t\tnext: [%d] %s", len(remedies), l.Next)
 		}
+		fmt.Fprintln(w)
 	}
 	fmt.Fprintf(w, "\nfailures: %d, warnings: %d\n", r.Failures, r.Warnings)
 }

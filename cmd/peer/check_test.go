@@ -7,6 +7,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/admin/check"
 	"grapevine/internal/test/testkit"
 )
 
@@ -27,4 +28,25 @@ func TestCheckExitsWithItsVerdict(t *testing.T) {
 	if r := peer(t, "check", "--home", n.home).Want(t, cli.ExitCheckFailed); !strings.Contains(r.Out, `unknown key "bootstrp"`) {
 		t.Errorf("with a misspelt setting it prints %s", r.Out)
 	}
+}
+
+func TestCheckGivesEachRemedyOnce(t *testing.T) {
+	r := checkReport{Checks: check.Lines{
+		{Result: "a", Next: "set the clock"}, {Result: "b", Next: "open the port"}, {Result: "c"}, {Result: "d", Next: "open the port"},
+	}}
+	var out strings.Builder
+	r.table(&out)
+
+	wantTexts(t, out.String(), "next: [2] open the port\n", ": c\n", ": d; see [2]\n")
+	if strings.Count(out.String(), "next:") != 2 {
+		t.Errorf("it prints %s", &out)
+	}
+}
+
+func TestCheckSelectsAPeerOfATestnet(t *testing.T) {
+	testkit.Slow(t)
+	n := NEWNET
+	r := peer(t, "check", "--dir", n.dir, "--peer", "peer-1").Want(t, cli.ExitOK)
+	wantTexts(t, r.Out, filepath.Join("peer-1", ledgerDir))
+	peer(t, "check", "--home", n.dir, "--peer", "1").Want(t, cli.ExitUsage, "in one way")
 }

@@ -26,10 +26,14 @@ type target struct {
 func targetFlags(cmd *cobra.Command) *target {
 	t := &target{cmd: cmd, peer: "0", addr: apiFlag(cmd), dir: dirFlag(cmd), credentials: credentialFlags(cmd)}
 	cmd.Flags().Lookup("dir").Usage = "connect to a peer of the testnet in this directory, instead of --api"
-	cmd.Flags().Var(peerValue{&t.peer}, "peer", "peer of the testnet: a number from 0, a name such as peer-0, or leader")
+	t.addPeerFlag()
 	homeFlag(cmd, &t.home)
 	cmd.Flags().Lookup("home").Usage = "connect to the peer with this home directory, instead of --api (GRAPEVINE_HOME)"
 	return t
+}
+
+func (t *target) addPeerFlag() {
+	t.cmd.Flags().Var(peerValue{&t.peer}, "peer", "peer of the testnet: a number from 0, a name such as peer-0, or leader")
 }
 
 // peerValue is the value of --peer. It refuses a peer that no testnet can have.

@@ -127,7 +127,7 @@ func peerEnvironment(n int) []string {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return env
 	}
-	return append(env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.NumCPU()/max(1, n))))
+	return append(env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.GOMAXPROCS(0)/max(1, n))))
 }
 
 // launch starts a process that continues to run after this process has ended. It returns a channel that is

@@ -102,7 +102,7 @@ func (p *processes) start(output, program string, args ...string) error {
 	}
 	defer log.Close()
 	cmd := command(p.ctx, filepath.Dir(output), program, args...)
-	cmd.Env = append(cmd.Env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.NumCPU()/Nodes)))
+	cmd.Env = append(cmd.Env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.GOMAXPROCS(0)/Nodes)))
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("starting %s: %w", program, err)

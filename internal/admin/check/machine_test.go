@@ -33,7 +33,7 @@ func TestLimitsOfTheProcessAreNamed(t *testing.T) {
 	}{
 		{OK, "30 of 4096", group("cpu.max", "max 100000")},
 		{Warn, "5 % of a processor", group("cpu.max", "5000 100000")},
-		{Warn, "short of memory", group("memory.max", "67108864")},
+		{Warn, "short of memory", group("memory.max", "167772160")},
 		{Fail, "suspended", group("cgroup.freeze", "1")},
 		{Fail, "used up", func(p *process) { p.descriptors = 4090 }},
 	} {

@@ -99,6 +99,12 @@ func TestJudgementOfSurveys(t *testing.T) {
 		}},
 		{Fail, "start that peer", allAre(reach.Silent, reach.Refused)},
 		{Fail, "probably on this side", allAre(reach.Silent, reach.NoRoute)},
+		{Fail, "another address, 192.0.2.9:9701", func(s *survey) {
+			t := s.targets[0]
+			moved := visits(9, reach.Silent, reach.Refused)
+			t.published = []string{moved[0].Addr}
+			t.attempts = append(visits(0, reach.Silent, reach.Silent), moved...)
+		}},
 		{Fail, "MTU", allAre(reach.Silent, reach.Stalled)},
 		{Fail, "it runs, and is connected to", func(s *survey) { s.targets[0].attempts = visits(0, reach.Silent, reach.Silent) }},
 		{Fail, "between these two orderers", func(s *survey) { s.separate(0, 1) }},

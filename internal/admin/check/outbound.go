@@ -112,6 +112,7 @@ func (s *survey) judgeUnreachable(t *target) (lines Lines) {
 	if cause.Outcome == reach.Silent || cause.Outcome == reach.NoRoute {
 		result += s.local.describe(cause)
 	}
+	result += t.describeMove(cause)
 	with, without := s.informants(t)
 	switch {
 	case t.isNeighbour:
@@ -133,6 +134,20 @@ func (s *survey) judgeUnreachable(t *target) (lines Lines) {
 	}
 	lines.add(level, s.topicOf(t), t.label()+" at "+where(cause), result, s.remedy(t, cause, isRunning))
 	return lines
+}
+
+// describeMove describes the visits at a peer's published address, unless it publishes the address that has failed.
+func (t *target) describeMove(failed reach.Attempt) string {
+	attempts := at(t.attempts, t.published...)
+	isSamePlace := func(a reach.Attempt) bool {
+		return a.Addr == failed.Addr || a.Dialled != "" && a.Dialled == failed.Dialled
+	}
+	if len(attempts) == 0 || slices.ContainsFunc(attempts, isSamePlace) {
+		return ""
+	}
+
+	attempts = decisive(attempts)
+	return fmt.Sprintf("; it has last published another address, %s (%s)", where(attempts[0]), describe(attempts))
 }
 
 // where returns an attempt's host and port, with the IP address of a name.

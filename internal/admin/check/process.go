@@ -19,7 +19,7 @@ const (
 	minDescriptors = 1024
 	minCores       = 0.25
 	minFileSize    = 4 << 30
-	minMemory      = 128 << 20
+	minMemory      = 1 << 30 // as the Helm chart advises: a full pool alone has 256 MiB
 	// nearlyAll is the share of a limit from which on it counts as reached.
 	nearlyAll = 0.9
 )
@@ -139,10 +139,15 @@ func (p process) judge() (lines Lines) {
 		lines.add(Warn, topic, tried, "its limit is low: "+descriptors, raiseDescriptors)
 	}
 
-	if p.memory >= nearlyAll*p.maxMemory || p.maxMemory < minMemory {
-		lines.add(Warn, topic, tried, fmt.Sprintf("it is short of memory: %.0f of %.0f MiB", p.memory/mebibyte, p.maxMemory/mebibyte),
-			"raise MemoryMax in its unit, or its container's limit")
+	const raiseMemory = "raise MemoryMax in its unit, or its container's limit"
+	memory := fmt.Sprintf("%.0f of %.0f MiB", p.memory/mebibyte, p.maxMemory/mebibyte)
+	switch {
+	case p.memory >= nearlyAll*p.maxMemory:
+		lines.add(Warn, topic, tried, "it is short of memory: "+memory, raiseMemory)
+	case p.maxMemory < minMemory:
+		lines.add(Warn, topic, tried, "under load it may be short of memory: "+memory, raiseMemory+", to 1 GiB or more")
 	}
+
 	if p.maxCores < minCores {
 		lines.add(Warn, topic, tried, fmt.Sprintf("it may use only %.0f %% of a processor", 100*p.maxCores),
 			"raise CPUQuota in its unit, or its container's limit")

@@ -52,4 +52,4 @@ while (($#)); do
 done
 mkdir -p testnet/bench
 go build -o bin/lab ./cmd/lab
-exec bin/lab bench "${flags[@]}"
+exec bin/lab bench ${flags[@]+"${flags[@]}"}

@@ -170,7 +170,7 @@ completions() {
 manual() {
 	local help
 	help=$("$work/here/$1" --help)
-	printf '.TH %s 1 %s "Grapevine %s"\n' "${1^^}" "$(date -d "@$SOURCE_DATE_EPOCH" +%F)" "${version%%[~+]*}"
+	printf '.TH %s 1 %s "Grapevine %s"\n' "$(tr '[:lower:]' '[:upper:]' <<<"$1")" "$(date -d "@$SOURCE_DATE_EPOCH" +%F)" "${version%%[~+]*}"
 	printf '.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n.nf\n' "$1" "$(head -n 1 <<<"$help")"
 	sed 's/\\/\\e/g; s/-/\\-/g; s/^[.'\'']/\\\&&/' <<<"$help"
 	printf '.fi\n.SH SEE ALSO\n/usr/share/doc/grapevine/README.md\n'

@@ -135,7 +135,7 @@ Usage: scripts/soak.sh --long
                 programs it lacks
   -n PEERS      how many peers (default 20)
   --rate R      transactions a second (default 500)
-  --duration D  how long, as Go writes it (default 30s)
+  --duration D  how long, such as 2m or 1d (default 30s)
   --size B      bytes of payload (default 250)
   --kill        SIGKILL a peer chosen at random, orderer included, again and again,
                 and start it again
@@ -178,9 +178,9 @@ check() {
 	# As many as testnet/local takes.
 	[[ $peers =~ ^[1-9][0-9]{0,2}$ ]] && ((peers <= 200)) || die "-n $peers: want 1 to 200 peers"
 	number "$rate" || die "--rate $rate: want transactions a second, such as 500"
-	[[ $duration =~ ^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$ && $duration =~ [1-9] ]] ||
+	[[ $duration =~ ^([0-9]+(\.[0-9]+)?[[:blank:]]?(ns|us|µs|ms|s|m|h|d))+$ && $duration =~ [1-9] ]] ||
 		die "--duration $duration: want a time with its unit, such as 250ms, 30s or 2m"
-	[[ $size =~ ^[0-9]{1,9}(KiB|MiB|GiB)?$ ]] || die "--size $size: want bytes, such as 500 or 64KiB"
+	[[ $size =~ ^[0-9]{1,9}((\.[0-9]+)?[[:blank:]]?(k|[KMG]i?)?B)?$ ]] || die "--size $size: want bytes, such as 500 or 64KiB"
 	[[ -z $restores || $restores =~ ^[1-9][0-9]{0,4}$ ]] && { [[ -z $restores ]] || ((peers > 1)); } ||
 		die "--restores $restores of $peers peers: want a number, and two peers or more"
 	[[ -z $victim || $victim =~ ^(0|[1-9][0-9]{0,2})$ ]] && ((${victim:-0} < peers)) || die "--peer $victim: want 0 to $((peers - 1))"
@@ -219,7 +219,8 @@ figures() {
 	[[ $runs =~ ^[1-9][0-9]*$ ]] || die "--figures $runs: want a number of runs"
 	if ((${#packages[@]} == 0)); then
 		found=$(git grep -lE 'testkit\.(Median)?At(Most|Least)\(' -- '*_test.go')
-		mapfile -t packages < <(sed 's|\(.*\)/.*|./\1|' <<<"$found" | sort -u)
+		found=$(sed 's|\(.*\)/.*|./\1|' <<<"$found" | sort -u | paste -s -d' ' -)
+		read -ra packages <<<"$found"
 	fi
 	GRAPEVINE_FIGURES=1 GOGC=${GOGC:-400} exec go test -vet=off -count="$runs" -v -cpu 1 -run "$tests" -timeout 0 "${packages[@]}"
 }
@@ -243,7 +244,7 @@ byzantine() {
 	done
 	go build -o bin/ ./cmd/peer
 	go test -c -o bin/leaderfaults.test ./internal/lab/leaderfaults # run directly, so that it gets signals and thaws its disks
-	exec bin/leaderfaults.test -test.v -test.run '^TestSoakFaultyLeaders$' -peer bin/peer -faults "$count" "${flags[@]}"
+	exec bin/leaderfaults.test -test.v -test.run '^TestSoakFaultyLeaders$' -peer bin/peer -faults "$count" ${flags[@]+"${flags[@]}"}
 }
 
 abci() {
@@ -270,7 +271,9 @@ linearizable() {
 start() {
 	(($# == 1)) || die "--start wants a directory, and nothing after it"
 	go build -o bin/ ./cmd/peer
-	GRAPEVINE_SOAK_START=$(realpath -m "$1") GRAPEVINE_BIN=$PWD/bin exec go test -count=1 -v -run '^TestSoakStart$' -timeout 2h ./ledger
+	local path=$1
+	[[ $path == /* ]] || path=$PWD/$path
+	GRAPEVINE_SOAK_START=$path GRAPEVINE_BIN=$PWD/bin exec go test -count=1 -v -run '^TestSoakStart$' -timeout 2h ./ledger
 }
 
 # generated checks the arguments of a generator: its option, a duration and an ordering.
@@ -508,8 +511,8 @@ count=0
 if [[ -n $restores ]]; then
 	half=$((peers / 2))
 	say "restoring old copies of the homes of peers 0 to $((half - 1)), and then of the others"
-	restore_some $(((restores + 1) / 2)) 0 $((half - 1)) "$(seq -s, "$half" $((peers - 1)))"
-	restore_some $((restores / 2)) "$half" $((peers - 1)) "$(seq -s, 0 $((half - 1)))"
+	restore_some $(((restores + 1) / 2)) 0 $((half - 1)) "$(seq "$half" $((peers - 1)) | paste -s -d, -)"
+	restore_some $((restores / 2)) "$half" $((peers - 1)) "$(seq 0 $((half - 1)) | paste -s -d, -)"
 	duration=1s
 fi
 
@@ -552,17 +555,18 @@ penalties() {
 # upgrade stops each peer in order and starts it with today's program, while the load goes on.
 upgrade() {
 	local i pid leads old
-	mapfile -t old < <(seq 0 $((peers - 1)))
+	for ((i = 0; i < peers; i++)); do old[i]=$i; done
 	cp bin/peer "$program.new"
 	mv "$program.new" "$program" # what runs keeps the earlier one
 	while ((${#old[@]})); do
 		sleep 2 # of the load, in a network of both
 		kill -0 "$load"
-		i=${old[-1]} leads=$(leading)
+		i=$(printf '%s\n' "${old[@]}" | tail -n 1)
+		leads=$(leading)
 		if [[ $leader == first && -n $leads && -n ${old[leads]-} ]]; then
 			i=$leads
 		elif [[ $leader == last && $i == "$leads" ]]; then
-			i=${old[*]:0:1}
+			i=$(printf '%s\n' "${old[@]}" | sed -n 1p)
 		fi
 		unset 'old[i]'
 		echo "upgrading peer $i at height $(height); the leader is peer ${leads:-unknown}"

@@ -29,7 +29,8 @@ Without arguments it runs the quick steps, which need only Go and take a few min
 
 Those need Git, a C compiler, Python with cryptography, Node, npm, micromamba, OpenSSL, OpenSSH,
 curl, jq and Chromium, and a few tests need root. What cannot run is skipped, and named at the
-end. If CI is set, that is a failure. On Debian, .ci/run installs the packages.
+end. If CI is set, that is a failure. On Debian, .ci/run installs the packages. On macOS, the
+steps browser and package need GNU's tar and coreutils.
 
 Examples:
   scripts/test.sh
@@ -118,12 +119,12 @@ need_git() {
 	return 1
 }
 
-# Lists the Go files that people wrote, committed or not, except those below the arguments.
-sources() { git ls-files --cached --others --exclude-standard -z -- '*.go' ':!*.pb.go' ':!*.connect.go' "${@/#/:!}"; }
+# Lists the Go files that people wrote, committed or not, with Git's pathspecs for further exceptions.
+sources() { git ls-files --cached --others --exclude-standard -z -- '*.go' ':!*.pb.go' ':!*.connect.go' "$@"; }
 
 # Lists the packages whose tests have a line that matches, except those with a step of their own.
 packages_where() {
-	sources web/browser internal/test/clientsuite | xargs -0 grep -lE "$1" -- |
+	sources ':!web/browser' ':!internal/test/clientsuite' | xargs -0 grep -lE "$1" -- |
 		grep '_test\.go$' | xargs -r -n1 dirname | sed 's|^|./|' | sort -u
 }
 
@@ -173,8 +174,8 @@ scripting() {
 	return $code
 }
 
-# The generated files with their hashes.
-generated_now() { find . -name '.?*' -prune -o \( -name '*.pb.go' -o -name '*.connect.go' \) -type f -exec sha256sum {} + | sort -k2; }
+# The generated files with their checksums.
+generated_now() { find . -name '.?*' -prune -o \( -name '*.pb.go' -o -name '*.connect.go' \) -type f -exec cksum {} + | sort -k3; }
 
 generated() {
 	generated_now >"$work/before" && scripts/generate.sh && generated_now >"$work/after" || return
@@ -202,8 +203,8 @@ race() {
 		skip 'the race detector: it needs a C compiler, and CGO_ENABLED must not be 0'
 	fi
 
-	mapfile -t in_bubbles < <(packages_where '"testing/synctest"$')
-	mapfile -t others < <(packages_where '^func (Test|Example|Fuzz)' | grep -vxFf <(printf '%s\n' "${in_bubbles[@]}"))
+	read -rd '' -a in_bubbles < <(packages_where '"testing/synctest"$')
+	read -rd '' -a others < <(packages_where '^func (Test|Example|Fuzz)' | grep -vxFf <(printf '%s\n' "${in_bubbles[@]}"))
 	go_test "${flags[@]}" -cpu 1 "${in_bubbles[@]}" || failed=1
 	go_test "${flags[@]}" "${others[@]}" || failed=1
 	return $failed
@@ -215,7 +216,7 @@ tests_named() {
 	local packages
 	need_git || return
 	note_missing
-	mapfile -t packages < <(packages_where "^func $1[A-Z]")
+	read -rd '' -a packages < <(packages_where "^func $1[A-Z]")
 	go_test -shuffle=on -cpu 1 -run "^$1[A-Z]" "${packages[@]}"
 }
 

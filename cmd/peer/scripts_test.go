@@ -1,13 +1,18 @@
 package main
 
 import (
+	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/test/testkit"
 )
 
 // script runs one of the repository's scripts to its end.
@@ -48,7 +53,7 @@ func TestScriptsCheckFirst(t *testing.T) {
 		{"soak.sh", "--duration 5", "--duration 5: want"},
 		{"soak.sh", "--duration 0s", "--duration 0s: want"},
 		{"soak.sh", "--size -1", "--size -1: want"},
-		{"soak.sh", "--size 4KB", "--size 4KB: want"},
+		{"soak.sh", "--size 4Kb", "--size 4Kb: want"},
 		{"soak.sh", "--peer 20", "--peer 20: want 0 to 19"},
 		{"soak.sh", "-n 5 --kill --peer x", "--peer x: want 0 to 4"},
 		{"soak.sh", "--simulate abc", "abc"},
@@ -78,5 +83,40 @@ func TestScriptsCheckFirst(t *testing.T) {
 	}
 	if left := left(); len(left) != 0 {
 		t.Errorf("left are %q", left)
+	}
+}
+
+// laterBash matches what bash 3.2, the version of macOS, lacks.
+var laterBash = regexp.MustCompile(strings.Join([]string{
+	`\b(mapfile|readarray|coproc|BASHPID|EPOCHSECONDS|EPOCHREALTIME|globstar|lastpipe|inherit_errexit)\b`,
+	`\b(declare|local) -\w*[Aglnu]`,
+	`\$\{\w+[,^@]`, // changes of case, and transformations
+	`\$\{\w+\[-`,   // negative indexes
+	`&>>|\|&|;&|wait -n|\[\[ -v `,
+}, "|"))
+
+var emptyArray = regexp.MustCompile(`(\w+)=\(\)`)
+
+func TestScriptsAvoidWhatBash3Lacks(t *testing.T) {
+	const dir = "../../scripts"
+	filledBeforeUse := []string{"package.sh chosen", "package.sh made"}
+
+	for _, name := range append(testkit.Must(fs.Glob(os.DirFS(dir), "*.sh")), "lint/run.sh") {
+		if name == "companies.sh" { // it needs Linux's namespaces
+			continue
+		}
+		text := clitest.Read(t, dir, name)
+		if found := laterBash.FindAllString(text, -1); found != nil {
+			t.Errorf("%s has %q", name, found)
+		}
+
+		// With set -u, bash before 4.4 takes an empty array for an unset variable.
+		for _, match := range emptyArray.FindAllStringSubmatch(text, -1) {
+			array := match[1]
+			isUnguarded := strings.Contains(text, ` "${`+array+`[@]}"`)
+			if isUnguarded && !slices.Contains(filledBeforeUse, name+" "+array) {
+				t.Errorf(`%s: want ${%[2]s[@]+"${%[2]s[@]}"}, since the array may be empty`, name, array)
+			}
+		}
 	}
 }

@@ -21,7 +21,7 @@ tools() (
 	local install=$1 dir
 	shift
 	dir=$cache/$(cksum <<<"$*" | cut -d' ' -f1)
-	flock 9
+	if command -v flock >/dev/null; then flock 9; fi # macOS has none
 	[[ -e $dir/complete ]] || { rm -rf -- "$dir" && "$install" "$dir" "$@" >&2 && touch "$dir/complete"; } || return
 	printf '%s\n' "$dir"
 ) 9>"$cache/lock"

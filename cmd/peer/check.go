@@ -12,7 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/genesis"
 	"grapevine/internal/admin/check"
+	"grapevine/internal/p2p/emulation"
 )
 
 const checkHelp = `Check a peer and its network, before its first start or beside the running peer. The
@@ -113,6 +115,9 @@ func runChecks(cmd *cobra.Command, s *settings, home string) check.Lines {
 		return check.Unusable(home, err)
 	}
 
+	if link, _ := emulation.Find(home, genesis.PeerID(cfg.Key.Public()), cfg.Listen); link != nil { // peer start reports errors
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: the check cannot pass emulated links, so its visits fail: peer testnet status shows the links")
+	}
 	if cli.Terminal(os.Stderr) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "checking, which takes up to 30 s if peers do not answer")
 	}

@@ -45,7 +45,7 @@ func TestCheckGivesEachRemedyOnce(t *testing.T) {
 
 func TestCheckSelectsAPeerOfATestnet(t *testing.T) {
 	testkit.Slow(t)
-	n := NEWNET
+	n := newTestnet(t, 2)
 	r := peer(t, "check", "--dir", n.dir, "--peer", "peer-1").Want(t, cli.ExitOK)
 	wantTexts(t, r.Out, filepath.Join("peer-1", ledgerDir))
 	peer(t, "check", "--home", n.dir, "--peer", "1").Want(t, cli.ExitUsage, "in one way")

@@ -36,7 +36,7 @@ func (c *runningCommand) awaitText(t *testing.T, text string) {
 
 func TestPipeAndWatchOutlastARestart(t *testing.T) {
 	testkit.Slow(t)
-	n := NEWNET
+	n := newTestnet(t, 1)
 	pipe := runInBackground(t, "tx", "submit", "-", "--dir", n.dir)
 	txs := runInBackground(t, "tx", "watch", "--from", "1", "--count", "2", "--dir", n.dir)
 	blocks := runInBackground(t, "block", "watch", "--from", "1", "--to", "2", "--txs", "full", "--dir", n.dir)

@@ -88,7 +88,7 @@ func parseSigned(file []byte) (lines []traffic.Line, err error) {
 		txs, err := signedIn(line)
 		if err != nil {
 			remedy := "for payloads, leave --signed out"
-			if len(lines) > 0 || hasSignedPrefix([]byte(line)) {
+			if hasSignedPrefix([]byte(line)) {
 				remedy = "the input seems truncated or damaged, so copy it again"
 			}
 			return nil, errkind.Usagef("line %d is not what peer tx sign writes (%w): %s", number, err, remedy)

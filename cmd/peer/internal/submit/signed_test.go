@@ -29,7 +29,7 @@ func TestSignedJSONMayBeIndented(t *testing.T) {
 	}
 
 	for text, remedy := range map[string]string{
-		opening: "truncated", encoded[:50]: "truncated", object + "A": "truncated", `{"order": 1}`: "leave --signed out",
+		opening: "truncated", encoded[:50]: "truncated", object + opening: "truncated", `{"order": 1}`: "leave --signed out",
 	} {
 		if _, err := readSigned(strings.NewReader(text)); !strings.Contains(fmt.Sprint(err), remedy) {
 			t.Errorf("%q: got %v, want %q", text, err, remedy)

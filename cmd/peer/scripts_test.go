@@ -1,8 +1,6 @@
 package main
 
 import (
-	"io/fs"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -12,6 +10,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/files/dirglob"
 	"grapevine/internal/test/testkit"
 )
 
@@ -101,11 +100,12 @@ func TestScriptsAvoidWhatBash3Lacks(t *testing.T) {
 	const dir = "../../scripts"
 	filledBeforeUse := []string{"package.sh chosen", "package.sh made"}
 
-	for _, name := range append(testkit.Must(fs.Glob(os.DirFS(dir), "*.sh")), "lint/run.sh") {
+	for _, path := range append(testkit.Must(dirglob.Match(dir, "*.sh")), dir+"/lint/run.sh") {
+		name := filepath.Base(path)
 		if name == "companies.sh" { // it needs Linux's namespaces
 			continue
 		}
-		text := clitest.Read(t, dir, name)
+		text := clitest.Read(t, path)
 		if found := laterBash.FindAllString(text, -1); found != nil {
 			t.Errorf("%s has %q", name, found)
 		}

@@ -34,11 +34,12 @@ func (l *Ledger) Prepare(c *chain.Checked) (p *Prepared, err error) {
 // apply returns the state after a block, given the state before it. Uncommitted has the heights of transactions in
 // blocks below it that are not in the index yet.
 func (l *Ledger) apply(before *chain.State, c *chain.Checked, uncommitted map[block.ID]uint64) (after *chain.State, err error) {
-	// A transaction must not be committed twice. Its lifetime bounds how far back an earlier commit can be.
-	lifetime := before.LongestLifetime()
-	earliest := uint64(block.MaxHeight)
+	// A transaction must not be committed twice. The filter in memory rules that out for most of them.
+	needsIndex := map[block.ID]bool{}
 	for _, t := range c.Block.Txs {
-		earliest = min(earliest, earliestHeight(t, lifetime))
+		if l.recentTxs.mayHave(t) {
+			needsIndex[t.ID()] = true
+		}
 	}
 
 	err = l.db.viewFrom(before.UnexpiredFrom(), func(r reader) (err error) {
@@ -49,8 +50,8 @@ func (l *Ledger) apply(before *chain.State, c *chain.Checked, uncommitted map[bl
 			if height := uncommitted[id]; height > 0 {
 				return height, nil
 			}
-			if !l.recentTxs.mayHave(id, earliest) {
-				return 0, nil // the usual case: the filter in memory saves a read of the index
+			if !needsIndex[id] {
+				return 0, nil
 			}
 
 			copy(key[1:], id[:])
@@ -173,7 +174,7 @@ func (l *Ledger) fail(b *block.Block, err error) error {
 func (l *Ledger) committed(before, after *chain.State, blocks ...*block.Block) (err error) {
 	for _, b := range blocks {
 		l.cache.add(b)
-		l.recentTxs.add(b)
+		l.recentTxs.add(b.Txs)
 	}
 	l.setState(after)
 
@@ -188,6 +189,7 @@ func (l *Ledger) committed(before, after *chain.State, blocks ...*block.Block) (
 
 	for _, b := range blocks {
 		l.releaseBodies(b)
+		l.warmUpIfLoaded(b)
 	}
 	return err
 }

@@ -81,7 +81,7 @@ type Ledger struct {
 	equivalentFile func(block.ID) (string, bool) // method EquivalentFile of the network's genesis.Genesis
 	db             database
 	cache          blockCache
-	recentTxs      txFilter // the transactions of all blocks since the ledger was opened; blocks are added before setState
+	recentTxs      txFilter // blocks are added before setState
 	log            *slog.Logger
 
 	unexpired atomic.Uint64 // transactions in blocks below this height have expired
@@ -99,6 +99,7 @@ type Ledger struct {
 	pruneLock  chan struct{}    // like commitLock, for Prune, Install and Close; it is locked before commitLock
 	failed     error            // guarded by commitLock; error of a failed commit, after which no block is accepted
 	unreleased unreleasedBodies // guarded by commitLock
+	warmUp     warmUp           // guarded by commitLock
 	measureAt  uint64           // guarded by commitLock; height at which beginSpanIfFull measures the newest span again
 
 	advancedLock sync.Mutex
@@ -163,7 +164,7 @@ func (l *Ledger) load() error {
 	}
 	l.unexpired.Store(l.State().UnexpiredFrom())
 	l.lifetime.Store(l.State().LongestLifetime())
-	l.recentTxs.reset(l.Tip().Height + 1)
+	l.resetFilter(l.State())
 	if err := l.loadUnindexed(); err != nil {
 		return err
 	}
@@ -204,7 +205,7 @@ func newLedger(start *chain.State, equivalentFile func(block.ID) (string, bool),
 		commitLock: make(chan struct{}, 1), pruneLock: make(chan struct{}, 1), advanced: make(chan struct{}),
 	}
 	l.db.state.Store(l.start)
-	l.recentTxs.reset(block.MaxHeight) // the filter answers nothing until load
+	l.recentTxs.reset(math.MaxUint64) // the filter answers nothing until load
 	l.keep.Store(&Keep{})
 	return l
 }
@@ -263,6 +264,7 @@ func (l *Ledger) Close() error {
 	defer func() { <-l.pruneLock }()
 	l.commitLock <- struct{}{}
 	defer func() { <-l.commitLock }()
+	l.warmUp.stop()
 	return l.db.close()
 }
 

@@ -24,7 +24,7 @@ func (l *Ledger) IndexedFrom() uint64 {
 // unknownBelow is 0, and the result is certain.
 func (l *Ledger) EverCommitted(t *block.Tx) (committed bool, unknownBelow uint64, err error) {
 	earliest, indexedFrom := earliestHeight(t, l.lifetime.Load()), l.IndexedFrom()
-	if !l.recentTxs.mayHave(t.ID(), earliest) {
+	if !l.recentTxs.mayHave(t) {
 		return false, 0, nil
 	}
 	latest := t.Expiry
@@ -49,4 +49,13 @@ func (d *database) findBetween(id block.ID, from, to uint64) error {
 			return err
 		})
 	})
+}
+
+// earliestHeight returns the lowest height at which a block may have included a transaction, given the result of State.LongestLifetime. For
+// configuration transactions, which have no lifetime, it returns 0.
+func earliestHeight(t *block.Tx, lifetime uint64) uint64 {
+	if t.Kind == block.KindConfig {
+		return 0
+	}
+	return max(t.Expiry, lifetime+1) - lifetime
 }

@@ -44,7 +44,7 @@ func TestEverCommitted(t *testing.T) {
 	if c.prune(l, Keep{Blocks: 1}, noLimit); l.Base() <= 41 {
 		t.Fatalf("the base is %d", l.Base())
 	}
-	l.recentTxs.reset(56) // as after a start
+	l.resetFilter(l.State()) // as after a start
 	check(41)
 }
 

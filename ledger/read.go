@@ -210,7 +210,7 @@ func (l *Ledger) Committed(t *block.Tx) (bool, error) {
 	if l.db.isClosed() {
 		return false, ErrClosed
 	}
-	if !l.recentTxs.mayHave(t.ID(), earliestHeight(t, l.lifetime.Load())) {
+	if !l.recentTxs.mayHave(t) {
 		return false, nil
 	}
 	return l.HasTx(t.ID())
@@ -304,8 +304,8 @@ func (d *database) readStoredHeader(r reader, height uint64) (block.SignedHeader
 	return h, nil
 }
 
-// readBlock reads the body that belongs to a header, and returns the block.
-func (d *database) readBlock(r reader, h block.SignedHeader) (*block.Block, error) {
+// readBody returns the encoded body that belongs to a header.
+func (d *database) readBody(r reader, h block.SignedHeader) ([]byte, error) {
 	body := make([]byte, 0, h.BodySize)
 	for i := range partCount(int(h.BodySize)) {
 		err := d.readPart(r, h.Height, i, func(v []byte) error {
@@ -318,6 +318,15 @@ func (d *database) readBlock(r reader, h block.SignedHeader) (*block.Block, erro
 	}
 	if h.Height < d.base.Load() { // a hole may have been punched after Badger verified the checksum, and before the copy was complete
 		return nil, d.notFound(h.Height)
+	}
+	return body, nil
+}
+
+// readBlock reads the body that belongs to a header, and returns the block.
+func (d *database) readBlock(r reader, h block.SignedHeader) (*block.Block, error) {
+	body, err := d.readBody(r, h)
+	if err != nil {
+		return nil, err
 	}
 	txs, err := block.DecodeBody(&h.Header, body)
 	if err != nil {

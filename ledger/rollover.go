@@ -222,7 +222,7 @@ func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
 	if err == nil {
 		l.db.base.Store(after.Tip.Height + 1)
 		l.cache.clear()
-		l.recentTxs.reset(after.Tip.Height + 1)
+		l.resetFilter(after)
 		err = l.db.removeAllButNewest()
 	}
 	if err == nil {

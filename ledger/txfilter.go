@@ -21,51 +21,75 @@ const (
 )
 
 // txFilter answers most look-ups of transactions that are not in the chain, without a read of the database. It is a sequence of
-// Bloom filters, each for the transactions of consecutive blocks. The bits of a transaction are all in one cache line (Putze et al.,
+// Bloom filters, which are filled one after another. The bits of a transaction are all in one cache line (Putze et al.,
 // "Cache-, Hash- and Space-Efficient Bloom Filters", 2007).
+//
+// An ID covers its transaction's expiry. So the filter can answer for any transaction that expires later than all those
+// that it lacks. It ignores changes of the rules, which do not expire.
 type txFilter struct {
-	mu    sync.RWMutex
-	parts []filterPart // guarded by mu; oldest first, never empty after reset
+	mu      sync.RWMutex // guards all below
+	parts   []filterPart // oldest first, never empty after reset
+	unread  uint64       // bounds the expiry of the committed transactions that were never added
+	dropped uint64       // the latest expiry in the parts that were dropped
 }
 
 type filterPart struct {
-	first uint64 // height of the first block; the part ends where the next one begins
-	count int    // number of transactions
-	room  int    // maximum count, unless a single block has more transactions
-	lines [][8]uint64
+	latest uint64 // the latest expiry of its transactions
+	count  int    // number of transactions
+	room   int    // maximum count, unless a single block has more transactions
+	lines  [][8]uint64
 }
 
-func newFilterPart(first uint64, room int) filterPart {
-	return filterPart{first: first, room: room, lines: make([][8]uint64, room*filterBitsPerTx/512)}
+func newFilterPart(room int) filterPart {
+	return filterPart{room: room, lines: make([][8]uint64, room*filterBitsPerTx/512)}
 }
 
-// reset removes all transactions. The next block has the given height.
-func (f *txFilter) reset(next uint64) {
+// reset removes all transactions. None in the chain expires after the given height.
+func (f *txFilter) reset(unread uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.parts = []filterPart{newFilterPart(next, firstFilterTxs)}
+	f.parts = []filterPart{newFilterPart(firstFilterTxs)}
+	f.unread, f.dropped = unread, 0
 }
 
-// add adds the transactions of the next block.
-func (f *txFilter) add(b *block.Block) {
+// extend notes that all committed transactions that expire after a height have been added.
+func (f *txFilter) extend(unread uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.unread = min(f.unread, unread)
+}
+
+// add adds transactions of one block.
+func (f *txFilter) add(txs []*block.Tx) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
 	last := &f.parts[len(f.parts)-1]
-	if last.count > 0 && last.count+len(b.Txs) > last.room {
-		f.parts = append(f.parts, newFilterPart(b.Height, min(4*last.room, maxFilterTxs)))
+	if last.count > 0 && last.count+len(txs) > last.room {
+		f.parts = append(f.parts, newFilterPart(min(4*last.room, maxFilterTxs)))
 		if len(f.parts) > maxFilterParts {
+			f.dropped = max(f.dropped, f.parts[0].latest)
 			f.parts[0] = filterPart{} // frees the memory, since the array remains in use
 			f.parts = f.parts[1:]
 		}
 		last = &f.parts[len(f.parts)-1]
 	}
-	last.count += len(b.Txs)
-	for _, t := range b.Txs {
-		line, probes := last.place(t.ID())
-		for range filterProbes {
-			line[probes>>6&7] |= 1 << (probes & 63)
-			probes >>= 9
+
+	for _, t := range txs {
+		if t.Kind != block.KindConfig {
+			last.add(t)
 		}
+	}
+}
+
+func (p *filterPart) add(t *block.Tx) {
+	p.count++
+	p.latest = max(p.latest, t.Expiry)
+
+	line, probes := p.place(t.ID())
+	for range filterProbes {
+		line[probes>>6&7] |= 1 << (probes & 63)
+		probes >>= 9
 	}
 }
 
@@ -86,29 +110,19 @@ func (p *filterPart) mayHave(id block.ID) bool {
 	return true
 }
 
-// mayHave returns false if no block at or above the height from has the transaction. It returns true if a block may have it.
-func (f *txFilter) mayHave(id block.ID, from uint64) bool {
+// mayHave returns false only if no block has the transaction.
+func (f *txFilter) mayHave(t *block.Tx) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	if from < f.parts[0].first {
+
+	isCovered := t.Kind != block.KindConfig && t.Expiry > max(f.unread, f.dropped)
+	if !isCovered {
 		return true
 	}
-	for i := len(f.parts) - 1; i >= 0; i-- {
-		if f.parts[i].mayHave(id) {
+	for i := range f.parts {
+		if p := &f.parts[i]; t.Expiry <= p.latest && p.mayHave(t.ID()) {
 			return true
-		}
-		if f.parts[i].first <= from { // all older parts end below this height
-			break
 		}
 	}
 	return false
-}
-
-// earliestHeight returns the lowest height at which a block may have included a transaction, given the result of State.LongestLifetime. For
-// configuration transactions, which have no lifetime, it returns 0. The filter never answers for that height.
-func earliestHeight(t *block.Tx, lifetime uint64) uint64 {
-	if t.Kind == block.KindConfig {
-		return 0
-	}
-	return max(t.Expiry, lifetime+1) - lifetime
 }

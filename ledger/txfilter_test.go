@@ -1,62 +1,100 @@
 package ledger
 
 import (
+	"errors"
+	"slices"
 	"testing"
 
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/text/refusal"
 )
 
+// expiring returns an unsigned transaction.
+func expiring(expiry, nonce uint64) *block.Tx {
+	return block.TxFields{Expiry: expiry, Nonce: nonce, Payload: make([]byte, nonce%7)}.WithSignature(block.Signature{})
+}
+
+func manyExpiring(expiry, firstNonce, count uint64) (txs []*block.Tx) {
+	for i := range count {
+		txs = append(txs, expiring(expiry, firstNonce+i))
+	}
+	return txs
+}
+
 // The filter never says that a transaction is not in the chain if it is, and seldom says that it may be if it is not.
-func TestLargeTxFilter(t *testing.T) {
-	c := newChain(t, genesis.Limits{})
-	var f txFilter
-	f.reset(1)
+func TestTxFilter(t *testing.T) {
 	const blocks, perBlock = 40, 1000
-	for range blocks {
-		f.add(c.next(perBlock, 0))
+	var f txFilter
+	f.reset(0)
+	var all []*block.Tx
+	for height := range uint64(blocks) {
+		txs := manyExpiring(1+height%30, height*perBlock, perBlock)
+		f.add(txs)
+		all = append(all, txs...)
 	}
-	for _, b := range c.blocks {
-		for _, tx := range b.Txs {
-			if !f.mayHave(tx.ID(), 0) || !f.mayHave(tx.ID(), b.Height) {
-				t.Fatalf("a transaction at height %d of %d is not found", b.Height, blocks)
-			}
-		}
+	if missed := slices.DeleteFunc(all, f.mayHave); len(missed) > 0 {
+		t.Errorf("%d transactions are not found", len(missed))
 	}
-	falsePositives, later := 0, 0
-	for _, tx := range c.txs(10*perBlock, 0) {
-		if f.mayHave(tx.ID(), 1) {
-			falsePositives++
-		}
-		if f.mayHave(tx.ID(), blocks+1) {
-			later++
-		}
+
+	others := manyExpiring(1, blocks*perBlock, 10_000)
+	if ruledOut := len(slices.DeleteFunc(others, f.mayHave)); ruledOut < 9900 {
+		t.Errorf("%d of 10,000 other transactions are ruled out, want 99 %%", ruledOut)
 	}
-	if falsePositives > 10*perBlock/100 || later > falsePositives {
-		t.Errorf("of %d other transactions %d may be in the chain, and %d of them in later blocks; want at most 1 %%", 10*perBlock, falsePositives, later)
-	}
-	f.reset(blocks + 1)
-	if !f.mayHave(block.ID{1}, blocks) || f.mayHave(block.ID{1}, blocks+1) {
-		t.Error("after a reset the filter must know nothing about earlier blocks, and that there are no later ones")
+
+	f.reset(blocks)
+	if !f.mayHave(expiring(blocks, 0)) || f.mayHave(expiring(blocks+1, 0)) {
+		t.Error("after a reset the filter must answer exactly for the expiries that no earlier block can have")
 	}
 }
 
-// The filter drops the transactions of the oldest blocks, and then answers that these blocks may have any transaction.
-func TestTxFilterIsBounded(t *testing.T) {
-	c := newChain(t, genesis.Limits{})
+// However few blocks fit into the filter, it answers for new transactions, and never denies a dropped one.
+func TestTxFilterIsBoundedAndServesLargeBlocks(t *testing.T) {
 	var f txFilter
-	f.reset(1)
-	b := c.next(1, 0)
-	for height := uint64(1); height <= 3*maxFilterParts; height++ {
-		b.Height = height
-		f.add(b)
-		f.parts[len(f.parts)-1].count = maxFilterTxs // the part is full
+	f.reset(0)
+	var all []*block.Tx
+	for height := range uint64(2 * maxFilterParts) {
+		tx := expiring(refusal.SafeExpiry(height, genesis.NewMaxLifetime), 0)
+		if f.mayHave(tx) {
+			t.Errorf("no answer at height %d", height)
+		}
+		f.add([]*block.Tx{tx})
+		f.parts[len(f.parts)-1].count = maxFilterTxs // the block has filled the part
+		all = append(all, tx)
 	}
-	if len(f.parts) != maxFilterParts {
-		t.Fatalf("the filter has %d parts, want %d", len(f.parts), maxFilterParts)
+
+	f.extend(0) // a late warm-up does not bring dropped parts back
+	if missed := slices.DeleteFunc(all, f.mayHave); len(missed) > 0 || len(f.parts) != maxFilterParts {
+		t.Errorf("%d transactions are not found, and there are %d parts, want %d", len(missed), len(f.parts), maxFilterParts)
 	}
-	if first := f.parts[0].first; !f.mayHave(block.ID{1}, first-1) || f.mayHave(block.ID{1}, first) {
-		t.Error("the filter must answer for its blocks, and for no earlier ones")
+}
+
+func TestTxFilterAnswersSoonAfterAStart(t *testing.T) {
+	const lifetime = 100 // clients leave a margin of 10 blocks
+	for _, blocks := range []uint64{5, 25} {
+		c := newChain(t, genesis.Limits{MaxLifetime: lifetime})
+		dir := t.TempDir()
+		l := c.open(dir)
+		for tip := range blocks {
+			usual, latest := expiring(refusal.SafeExpiry(tip, lifetime), tip), expiring(tip+1+lifetime, tip)
+			c.append(l, c.add(c.seal(c.tip, []*block.Tx{usual, latest})))
+		}
+
+		l = reopen(c, l, dir)
+		expiry := refusal.SafeExpiry(blocks, lifetime)
+		c.append(l, c.add(c.seal(c.tip, manyExpiring(expiry, blocks, warmUpAfter))))
+		<-l.warmUp.done
+
+		if l.recentTxs.mayHave(expiring(expiry, 2*warmUpAfter)) {
+			t.Errorf("after %d blocks: a new transaction needs the index", blocks)
+		}
+		for _, b := range c.blocks[:blocks] {
+			for i := range b.Txs {
+				if err := l.Append(c.seal(c.tip, b.Txs[i:i+1])); !errors.Is(err, ErrInvalid) {
+					t.Fatalf("after %d blocks: repeating transaction %d of block %d: %v", blocks, i, b.Height, err)
+				}
+			}
+		}
 	}
 }
 
@@ -65,6 +103,9 @@ func TestCommittedAgreesWithHasTx(t *testing.T) {
 	c := newChain(t, genesis.Limits{MaxLifetime: 100})
 	dir := t.TempDir()
 	l := c.open(dir)
+	if l.recentTxs.mayHave(expiring(1, 0)) {
+		t.Error("an empty ledger needs its index")
+	}
 	check := func() {
 		t.Helper()
 		txs := c.txs(20, 0) // not in the chain

@@ -1,0 +1,125 @@
+package ledger
+
+import (
+	"context"
+	"encoding/binary"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/internal/text/refusal"
+)
+
+const (
+	// warmUpAfter is the number of small transactions after whose commit the warm-up begins. Under a lighter load, or with
+	// larger transactions, the reads of the index cost less than the warm-up.
+	warmUpAfter  = 4096
+	smallTxBytes = 4 << 10
+)
+
+// warmUp makes the filter useful soon after a start. Clients leave a margin below the latest possible expiry, so a new
+// transaction could be in any block within that margin. The warm-up reads these blocks in the background, and adds the few
+// transactions that expire as late as a new one. Ledger.commitLock guards the fields.
+type warmUp struct {
+	start    *chain.State // when the filter was reset
+	smallTxs int          // committed since then
+	cancel   func()       // nil: it has not begun
+	done     chan struct{}
+}
+
+// stop ends the warm-up, and waits for that.
+func (w *warmUp) stop() {
+	if w.cancel != nil {
+		w.cancel()
+		<-w.done
+	}
+}
+
+// resetFilter empties the filter at the tip of a state.
+func (l *Ledger) resetFilter(s *chain.State) {
+	l.warmUp.stop()
+	l.warmUp = warmUp{start: s}
+	l.recentTxs.reset(s.LatestExpiry(s.Tip.Height))
+}
+
+// warmUpIfLoaded counts the transactions of a committed block, and begins the warm-up if they suffice.
+func (l *Ledger) warmUpIfLoaded(b *block.Block) {
+	w := &l.warmUp
+	hasSmallTxs := int(b.BodySize) <= len(b.Txs)*smallTxBytes
+	if w.cancel != nil || !hasSmallTxs {
+		return
+	}
+	w.smallTxs += len(b.Txs)
+	if w.smallTxs < warmUpAfter {
+		return
+	}
+
+	ctx, cancel := context.WithCancel(context.Background())
+	w.cancel, w.done = cancel, make(chan struct{})
+	go func() {
+		defer close(w.done)
+		l.addEarlierTxs(ctx, w.start)
+	}()
+}
+
+// addEarlierTxs extends the filter to the transactions that clients have signed since a state, from its tip downwards.
+func (l *Ledger) addEarlierTxs(ctx context.Context, start *chain.State) {
+	tip, lifetime := start.Tip.Height, start.Rules().Limits.MaxLifetime
+	leastExpiry := refusal.SafeExpiry(tip, lifetime)
+	margin := tip + lifetime - leastExpiry
+
+	for height := tip; height >= l.Base() && ctx.Err() == nil; height-- {
+		// Twice the margin leaves room for transactions that were signed a while ago.
+		isOutgrown := l.Tip().Height-height > 2*margin
+		if tip-height > margin || isOutgrown {
+			return
+		}
+
+		txs, err := viewOne(&l.db, height, func(r reader, height uint64) ([]*block.Tx, error) {
+			return l.db.readTxsExpiringFrom(r, height, leastExpiry)
+		})
+		if err != nil {
+			return // the block was pruned, or the read has logged its error; the index still answers
+		}
+		l.recentTxs.add(txs)
+		l.recentTxs.extend(max(leastExpiry-1, start.LatestExpiry(height-1)))
+	}
+}
+
+// The offsets of two fields in an encoded transaction: see docs/spec/formats.md.
+const (
+	expiryOffset      = 42
+	payloadSizeOffset = 50
+)
+
+// readTxsExpiringFrom returns the transactions of a block that have at least a given expiry. It does not decode the
+// others, since their hashes would take most of the time.
+func (d *database) readTxsExpiringFrom(r reader, height, leastExpiry uint64) (txs []*block.Tx, err error) {
+	h, err := d.readHeader(r, height)
+	if err != nil {
+		return nil, err
+	}
+	body, err := d.readBody(r, h)
+	if err != nil {
+		return nil, err
+	}
+
+	for range h.TxCount {
+		size := uint64(block.TxOverhead)
+		if len(body) >= block.TxOverhead {
+			size += uint64(binary.BigEndian.Uint32(body[payloadSizeOffset:]))
+		}
+		if size > uint64(len(body)) {
+			return nil, d.corruptError("the body at height %d ends within a transaction", height)
+		}
+
+		if binary.BigEndian.Uint64(body[expiryOffset:]) >= leastExpiry {
+			t, err := block.DecodeTx(body[:size])
+			if err != nil {
+				return nil, d.corruptError("the body at height %d: %w", height, err)
+			}
+			txs = append(txs, t)
+		}
+		body = body[size:]
+	}
+	return txs, nil
+}

@@ -2,45 +2,52 @@ package sig
 
 import (
 	"encoding/binary"
+	"slices"
 	"testing"
 
 	"grapevine/block"
 )
 
-// Keys that each sign once do not replace the keys that sign often, however many they are.
-func TestKeysThatSignOftenStayInTheCache(t *testing.T) {
-	const regulars, strangers = 50, 5000
-	public := func(i int) block.PublicKey {
-		var seed [32]byte
-		binary.BigEndian.PutUint64(seed[:], uint64(i))
-		return NewKey(seed).Public()
-	}
-	keys, expanded := make([]block.PublicKey, regulars), make([]*expandedKey, regulars)
-	for i := range keys {
-		keys[i] = public(i)
-		expanded[i] = expandKey(keys[i])
-	}
-	replaced := 0
-	for i := range strangers {
-		regular := i % regulars
-		if k := expandKey(keys[regular]); k != expanded[regular] {
-			expanded[regular] = k
-			replaced++
+// cacheNextKey caches the next valid key after a counter.
+func cacheNextKey(counter *uint64) *cachedKey {
+	for {
+		*counter++
+		var key block.PublicKey
+		binary.BigEndian.PutUint64(key[:], *counter)
+		if k := decompressKey(key); k != nil {
+			return k
 		}
-		expandKey(public(regulars + i))
-	}
-	if replaced > regulars { // three regulars may share two slots
-		t.Errorf("while %d keys signed once, %d others were replaced %d times, want %d at most", strangers, regulars, replaced, regulars)
 	}
 }
 
-func TestInvalidKeysAreNotExpanded(t *testing.T) {
-	for _, s := range smallOrder {
-		if expandKey(block.PublicKey(unhex(t, s))) != nil {
-			t.Errorf("the key %s of small order is expanded", s)
+// Ten thousand keys that sign often stay in the cache, although more keys sign once than it has room for.
+func TestKeysThatSignOftenStayInTheCache(t *testing.T) {
+	const regulars, rounds = 10_000, 4
+	clear(keyCache[:])
+	var counter uint64
+	cached := make([]*cachedKey, regulars)
+	for i := range cached {
+		cached[i] = cacheNextKey(&counter)
+	}
+
+	for range rounds {
+		cached = slices.DeleteFunc(cached, func(k *cachedKey) bool { return decompressKey(k.key) != k })
+		for range regulars {
+			cacheNextKey(&counter)
 		}
 	}
-	if expandKey(block.PublicKey{2}) != nil {
-		t.Error("a key that is no point is expanded")
+	if len(cached) < regulars*8/10 { // an eighth of them are in sets that they fill
+		t.Errorf("%d of %d keys have stayed, want 80 %%", len(cached), regulars)
+	}
+}
+
+func TestInvalidKeysAreNotDecompressed(t *testing.T) {
+	for _, s := range smallOrder {
+		if decompressKey(block.PublicKey(unhex(t, s))) != nil {
+			t.Errorf("the key %s of small order is accepted", s)
+		}
+	}
+	if decompressKey(block.PublicKey{2}) != nil {
+		t.Error("a key that is no point is accepted")
 	}
 }

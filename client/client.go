@@ -62,6 +62,8 @@ type Client struct {
 	patience time.Duration
 	logger   *slog.Logger // nil: the default
 
+	statusTurn chan struct{} // a lock: see recentStatus
+
 	mu       sync.Mutex               // guards all below
 	status   *apipb.GetStatusResponse // the last one, for signing
 	statusAt time.Time
@@ -101,7 +103,7 @@ func New(cfg Config) (*Client, error) {
 		peers.Nodes = append(peers.Nodes, apicall.New(conn))
 	}
 	p := failover.New(peers)
-	return &Client{handle: p.Handle(), peers: p, key: cfg.Key, patience: peers.Patience, logger: cfg.Logger}, nil
+	return &Client{handle: p.Handle(), peers: p, key: cfg.Key, patience: peers.Patience, logger: cfg.Logger, statusTurn: make(chan struct{}, 1)}, nil
 }
 
 // connect returns a connection to the peer with an index.

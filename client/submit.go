@@ -59,7 +59,7 @@ type Receipt struct {
 	Truncated bool
 }
 
-// Submit signs a payload and commits it.
+// Submit signs a payload and commits it. Concurrent calls share requests, and have no order: see SubmitAll.
 func (c *Client) Submit(ctx context.Context, payload []byte) (Receipt, error) {
 	signed, err := c.sign(ctx, payload)
 	if err != nil {
@@ -85,38 +85,80 @@ func (c *Client) Commit(ctx context.Context, tx *block.Tx) (Receipt, error) {
 }
 
 func (c *Client) sign(ctx context.Context, payload []byte) (failover.Signed, error) {
+	sign, err := c.signer(ctx)
+	if err != nil {
+		return failover.Signed{}, err
+	}
+	return sign(payload), nil
+}
+
+// signer returns a function that signs payloads. They get one expiry, so a peer that is behind takes all of them or none.
+func (c *Client) signer(ctx context.Context) (func(payload []byte) failover.Signed, error) {
 	if c.key.IsZero() {
-		return failover.Signed{}, errors.New("signing: client.Config.Key is not set: use sig.LoadOrCreateKey or sig.Generate")
+		return nil, errors.New("signing: client.Config.Key is not set: use sig.LoadOrCreateKey or sig.Generate")
 	}
 	status, err := c.recentStatus(causeless{ctx})
 	if err != nil {
-		return failover.Signed{}, withCause(ctx, err)
+		return nil, withCause(ctx, err)
 	}
 	network, err := block.ParseID(status.GenesisId)
 	if err != nil {
-		return failover.Signed{}, fmt.Errorf("the node's genesis: %w", err)
+		return nil, fmt.Errorf("the node's genesis: %w", err)
 	}
-	fields := block.TxFields{Nonce: rand.Uint64(), Expiry: refusal.SafeExpiry(c.peers.Height(), status.Limits.GetMaxLifetime()), Payload: payload}
-	return failover.Signed{Tx: c.key.SignTx(network, fields), At: failover.Reached(status)}, nil
+
+	expiry := refusal.SafeExpiry(c.peers.Height(), status.Limits.GetMaxLifetime())
+	return func(payload []byte) failover.Signed {
+		fields := block.TxFields{Nonce: rand.Uint64(), Expiry: expiry, Payload: payload}
+		return failover.Signed{Tx: c.key.SignTx(network, fields), At: failover.Reached(status)}
+	}, nil
 }
 
+// recentStatus returns a status for signing. Concurrent calls take turns, so that one request serves all. If that is slow,
+// each asks by itself, and so has its own patience and errors.
 func (c *Client) recentStatus(ctx context.Context) (*apipb.GetStatusResponse, error) {
+	select {
+	case c.statusTurn <- struct{}{}:
+		defer func() { <-c.statusTurn }()
+	case <-time.After(statusAge):
+	case <-ctx.Done():
+	}
+
 	c.mu.Lock()
 	status, at := c.status, c.statusAt
 	c.mu.Unlock()
 	if status != nil && time.Since(at) < statusAge {
 		return status, nil
 	}
+
 	status, err := c.peers.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.status, c.statusAt = status, time.Now()
-	return status, err
+	return status, nil
 }
 
 func (c *Client) commit(ctx context.Context, signed failover.Signed) (Receipt, error) {
+	if size := signed.Tx.Size(); size > maxRequest {
+		reason := fmt.Sprintf("it is too large: %d bytes, want at most the network's max_tx_bytes", size)
+		return c.conclude(ctx, signed, failover.Verdict{}, &RefusedError{Code: string(refusal.TooLarge), Reason: reason})
+	}
+	verdicts, err := c.peers.Submit(causeless{ctx}, []*block.Tx{signed.Tx}, submitWait, c.patience)
+	return c.conclude(ctx, signed, verdicts[0], err)
+}
+
+// conclude waits for the outcome of a transaction, given the last verdict and the error of its submission.
+func (c *Client) conclude(ctx context.Context, signed failover.Signed, v failover.Verdict, err error) (Receipt, error) {
 	r := Receipt{Tx: signed.Tx}
-	result, err := c.place(causeless{ctx}, signed, &r)
+	var result *apipb.TxResult
+	if err == nil {
+		result, err = c.place(causeless{ctx}, signed, v, &r)
+	} else if v.InDoubt || v.GetCode() == string(refusal.Undetermined) {
+		err = fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+
 	if errors.Is(err, ErrExpired) { // the next transaction needs a newer height
 		c.mu.Lock()
 		c.status = nil
@@ -135,18 +177,9 @@ func (c *Client) commit(ctx context.Context, signed failover.Signed) (Receipt, e
 	return r, nil
 }
 
-// place gets a transaction into a block, and notes its place. It returns the result too if the peer's verdict has it.
-func (c *Client) place(ctx context.Context, signed failover.Signed, r *Receipt) (*apipb.TxResult, error) {
-	if size := signed.Tx.Size(); size > maxRequest {
-		return nil, &RefusedError{Code: string(refusal.TooLarge), Reason: fmt.Sprintf("it is too large: %d bytes, want at most the network's max_tx_bytes", size)}
-	}
-	verdicts, err := c.peers.Submit(ctx, []*block.Tx{signed.Tx}, submitWait, c.patience)
-	v := verdicts[0]
+// place waits until a block has a submitted transaction, and notes its place. It returns the result too if the peer had it at once.
+func (c *Client) place(ctx context.Context, signed failover.Signed, v failover.Verdict, r *Receipt) (*apipb.TxResult, error) {
 	switch code := refusal.Code(v.GetCode()); {
-	case err != nil && (v.InDoubt || code == refusal.Undetermined):
-		return nil, fmt.Errorf("%w: %w", ErrUnknown, err)
-	case err != nil:
-		return nil, err
 	case v.Height > 0:
 		r.Height, r.Index = v.Height, int(v.Index)
 		return v.Result, nil

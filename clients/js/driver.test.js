@@ -54,6 +54,10 @@ const calls = {
   sign: async ({ payload }, client, options) => ({ tx: base64(await client.sign(payload, options)) }),
   submit: async ({ payload }, client, options) => receiptOf(await reusing(Buffer.from(payload), (bytes) => client.submit(bytes, options))),
   commit: async ({ tx }, client, options) => receiptOf(await reusing(Buffer.from(tx, "base64"), (bytes) => client.commit(bytes, options))),
+  async "submit-all"({ payloads }, client, options) {
+    const outcomes = await client.submitAll(payloads, options).catch((error) => error.outcomes ?? Promise.reject(error));
+    return { each: outcomes.map((o) => (o instanceof Error ? failureOf(o) : { outcome: "ok", ...receiptOf(o) })) };
+  },
   async query({ path, payload }, client, options) {
     const { data, height } = await client.query(path, payload, options);
     return { value: text(data), height };
@@ -83,11 +87,16 @@ async function reply(request) {
     const signal = request.timeout ? AbortSignal.timeout(1000 * request.timeout) : controllers.get(request.client)?.signal;
     return { outcome: "ok", ...(await calls[request.call](request, clients.get(request.client), { signal })) };
   } catch (error) {
-    const isOwn = error.name in grapevine && error instanceof grapevine[error.name];
-    const outcome = isOwn || error instanceof TypeError ? error.name : ["Error", "TimeoutError"].includes(error.name) ? "Error" : error.stack;
-    const details = isOwn ? { id: error.id, code: error.code, check: error.check?.code, tx: error.tx && base64(error.tx), height: error.receipt?.height } : {};
-    return { outcome, error: error.message, ...details };
+    return failureOf(error);
   }
+}
+
+/** @param {any} error @returns {Json} */
+function failureOf(error) {
+  const isOwn = error.name in grapevine && error instanceof grapevine[error.name];
+  const outcome = isOwn || error instanceof TypeError ? error.name : ["Error", "TimeoutError"].includes(error.name) ? "Error" : error.stack;
+  const details = isOwn ? { id: error.id, code: error.code, check: error.check?.code, tx: error.tx && base64(error.tx), height: error.receipt?.height } : {};
+  return { outcome, error: error.message, ...details };
 }
 
 for await (const line of createInterface({ input: process.stdin })) {

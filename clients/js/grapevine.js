@@ -3,14 +3,19 @@
 // It uses one peer at a time, and moves on when that peer fails or lags behind. Every retry sends the same signed bytes, which the chain
 // commits at most once. Peers need release 0.4.0 or later. types.d.ts declares and documents what programs see.
 
-/** @import { Abortable, Answer, Batch, Block, Bytes, Cursor, Entry, Filter, Json, Options, Receipt, Result } from "./types.js" */
+/** @import { Abortable, Answer, Batch, Block, Bytes, Cursor, Entry, Filter, Json, Options, Receipt } from "./types.js" */
 
-import { answerTimeout, checkTrust, heartbeatTimeout, OtherChain, Peer, PeerError, Peers, sleep, Tour, turn } from "./peers.js";
+import { Commit, commitInOrder, fromBase64, fromHex, Incomplete, own, resultOf, sendCommits, toBase64, toHex } from "./commit.js";
+import { answerTimeout, checkTrust, heartbeatTimeout, OtherChain, Peer, PeerError, Peers, Tour, turn } from "./peers.js";
+import { SharedStatus, Sharing } from "./sharing.js";
 
+export { Expired, Incomplete, NoResult, Refused, Unknown } from "./commit.js";
 export { OtherChain, Pruned } from "./peers.js";
 
-const peersOwn = ["halted", "not_admitted", "undetermined"]; // refusals that another peer may not share
-const maxRequest = 4 << 20; // bytes above which a peer gives no verdict on a transaction, but refuses the request; no network allows as much
+// The limits of a group, which is what submitAll sends in one request. A larger transaction is a group of its own.
+const groupTxs = 1000;
+const groupBytes = 512 << 10;
+const txOverhead = 118; // bytes beside the payload
 const checkpointSyntax = /^(\d+)(?:\.(\d+))?(?:@([0-9a-f]{16})(?::([0-9a-f]{64}))?)?$/; // HEIGHT.INDEX@NETWORK:BLOCK
 
 // The fields of answers without which they count as damaged.
@@ -18,47 +23,6 @@ const txShape = { id: "", sender: "", payload: "", kind: 0 };
 const batchShape = { height: 0, block_id: "", txs: [{ index: 0, tx: txShape }] };
 const blockShape = { header: { height: 0, id: "", parent: "" }, body: { transactions: [txShape] } };
 const answerShape = { height: 0, code: 0, log: "", data: "" };
-const verdictsShape = { verdicts: [{ id: "", status: "", code: "", height: 0 }] };
-
-class TxError extends Error {
-  id = "";
-}
-
-export class Refused extends TxError {
-  name = "Refused";
-
-  /** @param {string} code @param {string} reason @param {Result} [check] */
-  constructor(code, reason, check) {
-    super(`the transaction was refused: ${reason}`);
-    this.code = code;
-    this.reason = reason;
-    this.check = check;
-  }
-}
-
-export class Expired extends TxError {
-  name = "Expired";
-}
-
-export class Unknown extends TxError {
-  name = "Unknown";
-
-  /** @param {Uint8Array} tx @param {unknown} cause */
-  constructor(tx, cause) {
-    super(`the outcome is unknown, so commit the same transaction again: ${cause}`, { cause });
-    this.tx = tx;
-  }
-}
-
-export class NoResult extends TxError {
-  name = "NoResult";
-
-  /** @param {Receipt} receipt @param {unknown} cause */
-  constructor(receipt, cause) {
-    super(`the transaction is in block ${receipt.height}, but its result is unknown: ${cause}`, { cause });
-    this.receipt = receipt;
-  }
-}
 
 export async function generateKey() {
   return /** @type {CryptoKeyPair} */ (await crypto.subtle.generateKey("Ed25519", false, ["sign", "verify"]));
@@ -79,6 +43,9 @@ export async function importKey(text) {
 export class Client {
   #peers;
   #key;
+  #status;
+  /** @type {Sharing<Commit>[]} In the order of the peers. */
+  #sharing;
 
   /** @param {string[]} peers @param {Options} [options] */
   constructor(peers, options = {}) {
@@ -86,6 +53,8 @@ export class Client {
     checkTrust(peers, options);
     this.#peers = new Peers(peers.map((address) => new Peer(address, options)), options);
     this.#key = options.key;
+    this.#status = new SharedStatus(this.#peers);
+    this.#sharing = this.#peers.all.map((peer) => new Sharing((commits, signal) => sendCommits(peer, commits, signal)));
   }
 
   /** @param {Abortable} [options] */
@@ -102,18 +71,30 @@ export class Client {
 
   /** @param {Bytes} payload @param {Abortable} [options] */
   async sign(payload, { signal } = {}) {
+    const [tx] = await this.#signAll([bytesOf(payload)], signal);
+    return tx;
+  }
+
+  /** The transactions get one expiry, so a peer that is behind takes all or none. @param {Uint8Array[]} payloads @param {AbortSignal} [signal] */
+  async #signAll(payloads, signal) {
     if (!this.#key) throw new Error("signing: the client has no key: give it one from generateKey or importKey");
-    const body = bytesOf(payload);
-    const { genesis_id, limits } = await new Tour(this.#peers, signal).status().catch((error) => Promise.reject(own(error, signal)));
-    const head = new Uint8Array(54);
-    head[0] = 1;
-    head.set(new Uint8Array(await crypto.subtle.exportKey("raw", this.#key.publicKey)), 2);
-    crypto.getRandomValues(head.subarray(34, 42));
-    const view = new DataView(head.buffer);
-    view.setBigUint64(42, BigInt(this.#peers.height + limits.max_lifetime - Math.min(Math.floor(limits.max_lifetime / 10), 2000)));
-    view.setUint32(50, body.length);
-    const signed = concat(bytesOf("grapevine transaction 1\0"), fromHex(genesis_id), head, body);
-    return concat(head, body, new Uint8Array(await crypto.subtle.sign("Ed25519", this.#key.privateKey, signed)));
+    const { privateKey, publicKey } = this.#key;
+    const { genesis_id, limits } = await this.#status.get(signal).catch((error) => Promise.reject(own(error, signal)));
+    const sender = new Uint8Array(await crypto.subtle.exportKey("raw", publicKey));
+    const expiry = this.#peers.height + limits.max_lifetime - Math.min(Math.floor(limits.max_lifetime / 10), 2000);
+    const domain = concat(bytesOf("grapevine transaction 1\0"), fromHex(genesis_id));
+
+    return Promise.all(payloads.map(async (payload) => {
+      const head = new Uint8Array(54);
+      head[0] = 1;
+      head.set(sender, 2);
+      crypto.getRandomValues(head.subarray(34, 42));
+      const view = new DataView(head.buffer);
+      view.setBigUint64(42, BigInt(expiry));
+      view.setUint32(50, payload.length);
+      const signature = await crypto.subtle.sign("Ed25519", privateKey, concat(domain, head, payload));
+      return concat(head, payload, new Uint8Array(signature));
+    }));
   }
 
   /** @param {Bytes} payload @param {Abortable} [options] */
@@ -123,16 +104,45 @@ export class Client {
 
   /** @param {Uint8Array} signed @param {Abortable} [options] */
   async commit(signed, { signal } = {}) {
-    const tx = new Uint8Array(signed); // a copy, as in bytesOf
-    const digest = await crypto.subtle?.digest("SHA-256", tx); // a page without HTTPS lacks it
-    const commit = new Commit(new Tour(this.#peers, signal), tx, digest ? toHex(new Uint8Array(digest)) : "");
-    try {
-      return await commit.run();
-    } catch (error) {
-      const outcome = commit.outcome(own(error, signal));
-      if (outcome instanceof TxError) outcome.id = commit.id;
-      throw outcome;
+    const commit = await Commit.of(new Uint8Array(signed)); // a copy, as in bytesOf
+    await commitInOrder(new Tour(this.#peers, signal), [commit], async (peer) => {
+      const sharing = this.#sharing[this.#peers.all.indexOf(peer)];
+      return [await sharing.submit(commit, signal)];
+    });
+    return commit.outcome();
+  }
+
+  /** @param {Bytes[]} payloads @param {Abortable} [options] */
+  async submitAll(payloads, { signal } = {}) {
+    if (!Array.isArray(payloads)) throw new TypeError("want an array of payloads: use submit for a single one");
+    const copies = Array.from(payloads, bytesOf);
+
+    /** @type {(Receipt | Error)[]} */
+    const outcomes = [];
+    for (const group of groupsOf(copies)) {
+      const latest = await this.#submitGroup(group, signal).catch((error) => [errorOf(error)]);
+      outcomes.push(...latest);
+      if (latest.some((outcome) => outcome instanceof Error)) {
+        const notSent = new Error("the payload was not sent, since an earlier one has failed");
+        throw new Incomplete(copies.map((_, i) => outcomes[i] ?? notSent));
+      }
     }
+    return /** @type {Receipt[]} */ (outcomes);
+  }
+
+  /** It throws an error only before it has sent anything. @param {Uint8Array[]} payloads @param {AbortSignal} [signal] */
+  async #submitGroup(payloads, signal) {
+    const txs = await this.#signAll(payloads, signal);
+    const commits = await Promise.all(txs.map(Commit.of));
+    await commitInOrder(new Tour(this.#peers, signal), commits, (peer, open) => sendCommits(peer, open, signal));
+
+    return commits.map((commit) => {
+      try {
+        return commit.outcome();
+      } catch (error) {
+        return errorOf(error);
+      }
+    });
   }
 
   /** @param {string} path @param {Bytes} [data] @param {Abortable & {minHeight?: number}} [options] @returns {Promise<Answer>} */
@@ -224,6 +234,27 @@ export class Client {
   }
 }
 
+/** Divides payloads into groups. @param {Uint8Array[]} payloads */
+function* groupsOf(payloads) {
+  let from = 0, bytes = 0;
+  for (const [i, payload] of payloads.entries()) {
+    const size = txOverhead + payload.length;
+    const isFull = i - from === groupTxs || bytes + size > groupBytes;
+    if (i > from && isFull) {
+      yield payloads.slice(from, i);
+      from = i;
+      bytes = 0;
+    }
+    bytes += size;
+  }
+  if (from < payloads.length) yield payloads.slice(from);
+}
+
+/** A signal's reason may be any value. @param {unknown} thrown */
+function errorOf(thrown) {
+  return thrown instanceof Error ? thrown : new Error(`the call was aborted: ${thrown}`, { cause: thrown });
+}
+
 /** A cursor with what is known of its chain. */
 class Place {
   /**
@@ -242,7 +273,7 @@ class Place {
   static of(from) {
     if (typeof from !== "string") return new Place(from.height, from.index ?? 0);
 
-    const match = checkpointSyntax.exec(from || "1");
+    const match = checkpointSyntax.exec(from ? from.trim() : "1");
     if (!match) throw new Error(`checkpoint "${from.slice(0, 120)}": want a whole checkpoint of a stream`);
     const [, height, index = "0", network, block] = match;
     return new Place(Number(height), Number(index), network, block);
@@ -295,95 +326,6 @@ function obeysFilter({ height, txs }, { results, successful, to = Infinity }) {
   return !results || txs.every((/** @type {Json} */ t) => t.result);
 }
 
-/** The state of one call of Client.commit. */
-class Commit {
-  /** The number of attempts that are not proven to have had no effect. Only send changes it. */
-  doubts = 0;
-  /** @type {Receipt | undefined} */
-  receipt;
-  /** @type {Refused | undefined} */
-  refusal;
-
-  /** @param {Tour} tour @param {Uint8Array} tx @param {string} id */
-  constructor(tour, tx, id) {
-    this.tour = tour;
-    this.tx = tx;
-    this.id = id;
-  }
-
-  /** Returns what the program is told if the call ends with an error. @param {unknown} error */
-  outcome(error) {
-    if (error instanceof Expired) return error;
-    if (this.receipt) return new NoResult(this.receipt, error);
-    return this.doubts > 0 ? new Unknown(this.tx, error) : (this.refusal ?? error);
-  }
-
-  async run() {
-    if (this.tx.length > maxRequest) throw new Refused("too_large", `it is too large: ${this.tx.length} bytes, want at most the network's max_tx_bytes`);
-    const body = { txs: [toBase64(this.tx)], wait: turn * 1e6 };
-    for (;;) {
-      const verdict = await this.tour.do((peer) => this.send(peer, body));
-      if (verdict.status === "refused") {
-        await this.refused(verdict);
-        continue;
-      }
-      if (this.receipt && !verdict.height) {
-        await this.tour.fail(new PeerError(`${this.tour.peer.address} does not have the block yet`));
-        continue;
-      }
-      if (verdict.status !== "committed" || !verdict.height) {
-        this.tour.progress();
-        this.tour.rotate(); // the peer may be cut off from the orderers
-        await sleep(50, this.tour.signal);
-        continue;
-      }
-      this.receipt = { id: verdict.id, height: verdict.height, index: verdict.index, result: resultOf(verdict) };
-      this.tour.peers.reached(verdict.height);
-      if (this.receipt.result || !this.tour.peers.hasApp) return this.receipt;
-      await this.tour.fail(new PeerError(`${this.tour.peer.address} does not have the result`, { final: verdict.execution !== "pending" }));
-    }
-  }
-
-  /** Returns a peer's verdict. @param {Peer} peer @param {Json} body */
-  async send(peer, body) {
-    const { peers, signal } = this.tour;
-    let verdict;
-    this.doubts++;
-    try {
-      [verdict] = (await peer.ask("/v1/txs", { body, signal, timeout: turn + answerTimeout, shape: verdictsShape })).verdicts;
-      if (!verdict?.status || (verdict.id && this.id && verdict.id !== this.id)) throw peer.unreadable();
-    } catch (error) {
-      if (error instanceof PeerError && error.noEffect && error !== signal?.reason) this.doubts--;
-      throw error;
-    }
-    if (verdict.status === "refused" && verdict.code !== "undetermined") this.doubts--;
-    // A peer of release 0.4.0 names no network in its answers, and calls the transactions of other networks expired.
-    if (verdict.code === "expired") await peers.status(peer, signal);
-    return verdict;
-  }
-
-  /** @param {Json} verdict */
-  async refused(verdict) {
-    if (verdict.code === "expired" && !this.receipt) throw new Expired(`the transaction has expired: ${verdict.reason}`);
-    this.refusal = new Refused(verdict.code, verdict.reason, resultOf(verdict));
-    if (!verdict.retry && this.doubts === 0 && !peersOwn.includes(verdict.code)) throw this.refusal;
-    await this.tour.fail(new PeerError(`${this.tour.peer.address}: ${verdict.reason}`, { final: !verdict.retry }));
-  }
-}
-
-/**
- * Returns an error that cannot be taken for this transaction's outcome. A signal's reason may be the outcome of another one.
- * @param {unknown} error @param {AbortSignal} [signal]
- */
-function own(error, signal) {
-  return error instanceof TxError && error === signal?.reason ? new Error(`the call was aborted, because of another call: ${error}`, { cause: error }) : error;
-}
-
-/** @param {Json} verdict @returns {Result | undefined} */
-function resultOf({ result: r }) {
-  return r ? { code: r.code, log: r.log, data: fromBase64(r.data), truncated: r.truncated } : undefined;
-}
-
 /** @param {Json} block @param {number} index @param {Json} tx @returns {Entry} */
 function entryOf({ height, time }, index, { id, sender, payload }) {
   return { height, index, time, id, sender, payload: fromBase64(payload) };
@@ -402,8 +344,3 @@ function concat(...parts) {
   parts.reduce((at, part) => (all.set(part, at), at + part.length), 0);
   return all;
 }
-
-const toHex = (/** @type {Uint8Array} */ bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-const fromHex = (/** @type {string} */ text) => Uint8Array.from(text.match(/../g) ?? [], (digits) => parseInt(digits, 16));
-const toBase64 = (/** @type {Uint8Array} */ bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
-const fromBase64 = (/** @type {string} */ text) => Uint8Array.from(atob(text), (char) => char.charCodeAt(0));

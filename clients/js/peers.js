@@ -1,4 +1,4 @@
-// The peers of a client: requests, and failover between them. Only grapevine.js uses this module.
+// The peers of a client: requests, and failover between them. Programs do not import this module.
 
 /** @import { Abortable, Json, Options } from "./types.js" */
 
@@ -64,7 +64,7 @@ export class Tour {
 
   /**
    * Calls a function with one peer after another, until it succeeds or the tour is over.
-   * @param {(peer: Peer) => Promise<Json>} call
+   * @template T @param {(peer: Peer) => Promise<T>} call
    */
   async do(call) {
     if (!this.peers.chosen && this.errors.size === 0) this.peer = await this.peers.choose(this.signal);
@@ -458,7 +458,7 @@ async function fetchTrusting(ca, url, { body, ...options }) {
  * Returns a promise that also ends with a signal. In Node.js, the read of a damaged compressed answer never ends, even if it is aborted.
  * @template T @param {Promise<T>} promise @param {AbortSignal} signal @returns {Promise<T>}
  */
-function untilAborted(promise, signal) {
+export function untilAborted(promise, signal) {
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason);
     signal.addEventListener("abort", abort);

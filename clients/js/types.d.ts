@@ -89,6 +89,13 @@ export class NoResult extends TxError {
   receipt: Receipt;
 }
 
+/** submitAll has failed for some payloads. The others may be committed. */
+export class Incomplete extends Error {
+  constructor(outcomes: (Receipt | Error)[]);
+  /** What submit would return or throw for each payload. */
+  outcomes: (Receipt | Error)[];
+}
+
 /** No peer has the next block of a stream any more. */
 export class Pruned extends Error {}
 
@@ -115,8 +122,14 @@ export class Client {
   /** Returns a transaction with a random nonce, which expires after nearly the network's max_lifetime. */
   sign(payload: Bytes, options?: Abortable): Promise<Uint8Array>;
 
-  /** Signs a payload and commits it. */
+  /** Signs a payload and commits it. Concurrent calls share requests, and have no order. */
   submit(payload: Bytes, options?: Abortable): Promise<Receipt>;
+
+  /**
+   * Signs payloads and commits them in their order. It sends up to 1,000 at once, and waits for their commit before it sends the next
+   * group. A failure does not stop the rest of its group, but all later groups, and the call then throws Incomplete.
+   */
+  submitAll(payloads: Bytes[], options?: Abortable): Promise<Receipt[]>;
 
   /**
    * Submits a signed transaction, and waits until it is committed and executed, or has expired. It may be called any number of times,

@@ -51,6 +51,14 @@ def read(client: grapevine.Client, r: Json) -> Json:
     return got
 
 
+def submit_all(client: grapevine.Client, payloads: list[str], timeout: float | None) -> Json:
+    try:
+        outcomes = client.submit_all(payloads, timeout=timeout)
+    except grapevine.Incomplete as error:
+        outcomes = error.outcomes
+    return {"each": [failure_of(o) if isinstance(o, Exception) else {"outcome": "ok", **receipt_of(o)} for o in outcomes]}
+
+
 def call(r: Json) -> Json:
     name, payload, timeout = r["client"], r["payload"].encode(), r["timeout"] or None
     match r["call"]:
@@ -70,6 +78,8 @@ def call(r: Json) -> Json:
             return receipt_of(clients[name].submit(payload, timeout=timeout))
         case "commit":
             return receipt_of(clients[name].commit(base64.b64decode(r["tx"]), timeout=timeout))
+        case "submit-all":
+            return submit_all(clients[name], r["payloads"], timeout)
         case "query":
             answer = clients[name].query(r["path"], payload, timeout=timeout)
             return {"value": answer.data.decode(), "height": answer.height}
@@ -93,7 +103,11 @@ def outcome(request: Json) -> Json:
     try:
         return {"outcome": "ok", **call(request)}
     except grapevine.Error as raised:
-        error = pickle.loads(pickle.dumps(raised))  # as a pool of processes hands it to its caller
+        return failure_of(raised)
+
+
+def failure_of(raised: Exception) -> Json:
+    error = pickle.loads(pickle.dumps(raised))  # as a pool of processes hands it to its caller
     details = {"id": error.id, "code": getattr(error, "code", None), "tx": base64.b64encode(getattr(error, "tx", b"")).decode()}
     details["check"] = getattr(getattr(error, "check", None), "code", None)
     details["height"] = getattr(getattr(error, "receipt", None), "height", None)

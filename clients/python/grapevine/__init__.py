@@ -7,7 +7,7 @@ which the chain commits at most once. Peers need release 0.4.0 or later.
 from __future__ import annotations
 
 import base64
-import hashlib
+import copy
 import logging
 import math
 import os
@@ -17,7 +17,7 @@ import ssl
 import struct
 import time
 import urllib.parse
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
@@ -26,14 +26,19 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from ._peers import ANSWER_TIMEOUT, HEARTBEAT_TIMEOUT, TURN, Error, Json, OtherChain, Peer, PeerError, Peers, Pruned, Silence, Tour
+from ._sharing import SharedStatus, Sharing, Submission, send
 
 __all__ = [
-    "Answer", "Batch", "Block", "Client", "Cursor", "Entry", "Error", "Expired", "NoResult", "OtherChain", "Pruned",
+    "Answer", "Batch", "Block", "Client", "Cursor", "Entry", "Error", "Expired", "Incomplete", "NoResult", "OtherChain", "Pruned",
     "Receipt", "Refused", "Result", "Unknown", "load_key",
 ]  # fmt: skip
 
 _PEERS_OWN = ("halted", "not_admitted", "undetermined")  # refusals that another peer may not share
 _MAX_REQUEST = 4 << 20  # bytes above which a peer gives no verdict on a transaction, but refuses the request; no network allows as much
+# The limits of a group, which is what submit_all sends in one request. A larger transaction is a group of its own.
+_GROUP_TXS = 1000
+_GROUP_BYTES = 512 << 10
+_TX_OVERHEAD = 118  # bytes beside the payload
 _CHECKPOINT = re.compile(r"([0-9]+)(?:\.([0-9]+))?(?:@([0-9a-f]{16})(?::([0-9a-f]{64}))?)?")  # HEIGHT.INDEX@NETWORK:BLOCK
 
 # The fields of answers without which they count as damaged.
@@ -41,7 +46,6 @@ _TX_SHAPE = {"id": "", "sender": "", "payload": "", "kind": 0}
 _BATCH_SHAPE = {"height": 0, "time": "", "block_id": "", "txs": [{"index": 0, "tx": _TX_SHAPE}]}
 _BLOCK_SHAPE = {"header": {"height": 0, "time": "", "id": "", "parent": ""}, "body": {"transactions": [_TX_SHAPE]}}
 _ANSWER_SHAPE = {"height": 0, "code": 0, "log": "", "data": ""}
-_VERDICTS_SHAPE = {"verdicts": [{"id": "", "status": "", "code": "", "reason": "", "retry": False, "height": 0, "index": 0}]}
 
 
 class Refused(Error):
@@ -70,6 +74,15 @@ class NoResult(Error):
     def __init__(self, receipt: Receipt, cause: Exception) -> None:
         super().__init__(f"the transaction is in block {receipt.height}, but its result is unknown: {cause}")
         self.receipt = receipt
+
+
+class Incomplete(Error):
+    """submit_all has failed for some payloads, and others may be committed. `outcomes` has what submit would return or raise for each."""
+
+    def __init__(self, outcomes: list[Receipt | Exception]) -> None:
+        first = next(i for i, outcome in enumerate(outcomes) if isinstance(outcome, Exception))
+        super().__init__(f"the first failure among {len(outcomes)} payloads is at index {first}: {outcomes[first]}")
+        self.outcomes = outcomes
 
 
 @dataclass(frozen=True)
@@ -212,6 +225,8 @@ class Client:
                 )
         self._peers = Peers([Peer(a, tokens.get(a), tls.get(a), allow_cleartext) for a in peers], network, patience)
         self._key = key
+        self._status = SharedStatus(self._peers)
+        self._sharing = {peer: Sharing(peer) for peer in self._peers.all}
 
     def height(self, *, timeout: float | None = None) -> int:
         """Asks a peer for the height of the chain. It is never lower than one that a peer has reported before."""
@@ -226,19 +241,22 @@ class Client:
 
     def sign(self, payload: bytes | str, *, timeout: float | None = None) -> bytes:
         """Returns a transaction with a random nonce, which expires after nearly the network's max_lifetime."""
-        payload = _encoded(payload)
+        return self._sign_all([_encoded(payload)], timeout)[0]
+
+    def _sign_all(self, payloads: list[bytes], timeout: float | None) -> list[bytes]:
+        """The transactions get one expiry, so a peer that is behind takes all or none."""
         if self._key is None:
             raise Error("signing: the client has no key: give it one from load_key or Ed25519PrivateKey.generate")
-        tour = Tour(self._peers, timeout)
-        status = tour.do(tour.status)
+        status = self._status.get(timeout)
         lifetime = status["limits"]["max_lifetime"]
         expiry = self._peers.height + lifetime - min(lifetime // 10, 2000)
         sender = self._key.public_key().public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
-        unsigned = struct.pack(">BB32s8sQI", 1, 0, sender, secrets.token_bytes(8), expiry, len(payload)) + payload
-        return unsigned + self._key.sign(b"grapevine transaction 1\0" + bytes.fromhex(status["genesis_id"]) + unsigned)
+        domain = b"grapevine transaction 1\0" + bytes.fromhex(status["genesis_id"])
+        unsigned = [struct.pack(">BB32s8sQI", 1, 0, sender, secrets.token_bytes(8), expiry, len(p)) + p for p in payloads]
+        return [fields + self._key.sign(domain + fields) for fields in unsigned]
 
     def submit(self, payload: bytes | str, *, timeout: float | None = None) -> Receipt:
-        """Signs a payload and commits it. Text is encoded as UTF-8."""
+        """Signs a payload and commits it. Text is encoded as UTF-8. Concurrent calls share requests, and have no order."""
         start = time.monotonic()
         tx = self.sign(payload, timeout=timeout)
         return self.commit(tx, timeout=None if timeout is None else start + timeout - time.monotonic())
@@ -248,16 +266,42 @@ class Client:
 
         It may be called any number of times, by any client. A refusal says nothing about earlier calls.
         """
-        commit = _Commit(Tour(self._peers, timeout), tx)
+        tour, commit = Tour(self._peers, timeout), _Commit(tx)
+        [outcome] = _commit_in_order(tour, [commit], lambda peer, _, deadline: [self._sharing[peer].submit(commit, deadline)])
+        if isinstance(outcome, Exception):
+            raise outcome
+        return outcome
+
+    def submit_all(self, payloads: Iterable[bytes | str], *, timeout: float | None = None) -> list[Receipt]:
+        """Signs payloads and commits them in their order.
+
+        It sends up to 1,000 at once, and waits for their commit before it sends the next group. A failure does not stop the rest
+        of its group, but all later groups, and the call then raises Incomplete.
+        """
+        if isinstance(payloads, (str, bytes)):
+            raise TypeError("want a list of payloads: use submit for a single one")
+        encoded = [_encoded(payload) for payload in payloads]
+        deadline = time.monotonic() + (math.inf if timeout is None else timeout)
+
+        receipts: list[Receipt] = []
+        for group in _groups(encoded):
+            outcomes = self._submit_group(group, deadline)
+            successes = [outcome for outcome in outcomes if isinstance(outcome, Receipt)]
+            if len(successes) < len(group):
+                left = len(encoded) - len(receipts) - len(outcomes)
+                not_sent = [Error("the payload was not sent, since an earlier one has failed")] * left
+                raise Incomplete([*receipts, *outcomes, *not_sent])
+            receipts += successes
+        return receipts
+
+    def _submit_group(self, payloads: list[bytes], deadline: float) -> list[Receipt | Exception]:
+        """Returns the outcome of each payload, or only an error for the first if it has sent nothing."""
         try:
-            return commit.run()
+            txs = self._sign_all(payloads, deadline - time.monotonic())
+            tour = Tour(self._peers, deadline - time.monotonic())
         except Exception as error:
-            outcome = commit.outcome(error)
-            if isinstance(outcome, Error):
-                outcome.id = commit.id
-            if outcome is error:
-                raise
-            raise outcome from error
+            return [error]
+        return _commit_in_order(tour, [_Commit(tx) for tx in txs], send)
 
     def query(self, path: str = "", data: bytes | str = b"", *, min_height: int = 0, timeout: float | None = None) -> Answer:
         """Reads the application's state. The answer reflects min_height, and this client's commits and earlier answers."""
@@ -390,7 +434,7 @@ class _Place:
         if not isinstance(start, str):
             return _Place(max(start.height, 1), start.index)
 
-        match = _CHECKPOINT.fullmatch(start)
+        match = _CHECKPOINT.fullmatch(start.strip())
         if not match:
             raise Error(f"checkpoint {start!r:.120}: want a whole checkpoint of a stream")
         height, index, network, block = match.groups("")
@@ -415,75 +459,112 @@ class _Place:
             )
 
 
-class _Commit:
-    """The state of one call of Client.commit."""
+class _Commit(Submission):
+    """The state of one transaction in one call."""
 
-    def __init__(self, tour: Tour, tx: bytes) -> None:
-        self.tour, self.tx, self.id = tour, tx, hashlib.sha256(tx).hexdigest()
-        self.doubts = 0  # attempts that are not proven to have had no effect; only _send changes it
+    def __init__(self, tx: bytes) -> None:
+        super().__init__(tx)
         self.receipt: Receipt | None = None
         self.refusal: Refused | None = None  # the last one
+        self.outcome: Receipt | Exception | None = None  # None until the commit has ended
+        if len(tx) > _MAX_REQUEST:
+            self.fail(Refused("too_large", f"it is too large: {len(tx)} bytes, want at most the network's max_tx_bytes", None))
 
-    def outcome(self, error: Exception) -> Exception:
-        """Returns what the program is told if the call ends with an error."""
-        if isinstance(error, Expired):
-            return error
-        if self.receipt:
-            return NoResult(self.receipt, error)
-        return Unknown(self.tx, error) if self.doubts else self.refusal or error
+    def fail(self, cause: Exception) -> None:
+        """Ends the commit, with an error that tells the program what is safe."""
+        error: Exception
+        if isinstance(cause, Expired):
+            error = cause
+        elif self.receipt:
+            error = NoResult(self.receipt, cause)
+        elif self.in_doubt:
+            error = Unknown(self.tx, cause)
+        else:
+            error = self.refusal or cause
 
-    def run(self) -> Receipt:
-        if len(self.tx) > _MAX_REQUEST:
-            raise Refused("too_large", f"it is too large: {len(self.tx)} bytes, want at most the network's max_tx_bytes", None)
-        while True:
-            verdict = self.tour.do(self._send)
-            if verdict["status"] == "refused":
-                self._refused(verdict)
-            elif self.receipt and not verdict["height"]:
-                self.tour.fail(PeerError(f"{self.tour.peer.address} does not have the block yet"))
-            elif verdict["status"] != "committed":
-                self.tour.progress()
-                self.tour.rotate()  # the peer may be cut off from the orderers
-                time.sleep(0.05)
-            elif receipt := self._committed(verdict):
-                return receipt
+        if error is not cause:
+            error.__cause__ = cause
+        if isinstance(error, Error):
+            error.id = self.id
+        self.outcome = error
 
-    def _send(self, peer: Peer) -> Json:
-        wait = min(TURN, self.tour.remaining())
-        request = {"txs": [base64.b64encode(self.tx).decode()], "wait": max(1, int(wait * 1e9))}
-        self.doubts += 1
-        try:
-            verdicts: list[Json] = peer.ask("/v1/txs", _VERDICTS_SHAPE, self.tour.deadline, request, wait + ANSWER_TIMEOUT)["verdicts"]
-            if not verdicts or not verdicts[0]["status"] or verdicts[0]["id"] not in ("", self.id):
-                raise peer.unreadable()
-        except PeerError as error:
-            if error.no_effect:
-                self.doubts -= 1
-            raise
-        if verdicts[0]["status"] == "refused" and verdicts[0]["code"] != "undetermined":
-            self.doubts -= 1
-        if verdicts[0]["code"] == "expired":  # a peer of release 0.4.0 names no network, and says so of other networks' transactions
-            self.tour.status(peer)
-        return verdicts[0]
+    def record(self, verdict: Json, tour: Tour) -> PeerError | None:
+        """Notes a verdict. Returns the peer's failure, unless the commit has ended or the transaction is pending."""
+        if verdict["status"] == "refused":
+            return self._refused(verdict, tour.peer)
+        if self.receipt and not verdict["height"]:
+            return PeerError(f"{tour.peer.address} does not have the block yet")
+        return self._committed(verdict, tour) if verdict["status"] == "committed" else None
 
-    def _refused(self, verdict: Json) -> None:
-        if verdict["code"] == "expired" and not self.receipt:
-            raise Expired(f"the transaction has expired: {verdict['reason']}")
+    def _refused(self, verdict: Json, peer: Peer) -> PeerError | None:
         self.refusal = Refused(verdict["code"], verdict["reason"], _result(verdict))
-        if not (verdict["retry"] or self.doubts or verdict["code"] in _PEERS_OWN):
-            raise self.refusal
-        self.tour.fail(PeerError(f"{self.tour.peer.address}: {verdict['reason']}", final=not verdict["retry"]))
+        if verdict["code"] == "expired" and not self.receipt:
+            self.fail(Expired(f"the transaction has expired: {verdict['reason']}"))
+        elif not (verdict["retry"] or self.in_doubt or verdict["code"] in _PEERS_OWN):
+            self.fail(self.refusal)
+        return None if self.outcome else PeerError(f"{peer.address}: {verdict['reason']}", final=not verdict["retry"])
 
-    def _committed(self, verdict: Json) -> Receipt | None:
-        """Returns the receipt if it is complete."""
+    def _committed(self, verdict: Json, tour: Tour) -> PeerError | None:
         if verdict["height"]:  # 0: the wait has ended just before the block was synced
             self.receipt = Receipt(self.id, verdict["height"], verdict["index"], _result(verdict))
-            self.tour.peers.reached(verdict["height"])
-            if self.receipt.result or not self.tour.peers.has_app:
-                return self.receipt
+            tour.peers.reached(verdict["height"])
+            if self.receipt.result or not tour.peers.has_app:
+                self.outcome = self.receipt
+                return None
         final = bool(verdict["height"]) and verdict["execution"] != "pending"
-        self.tour.fail(PeerError(f"{self.tour.peer.address} does not have the result", final=final))
-        return None
+        return PeerError(f"{tour.peer.address} does not have the result", final=final)
+
+
+def _commit_in_order(
+    tour: Tour, commits: list[_Commit], request: Callable[[Peer, list[_Commit], float], list[Json]]
+) -> list[Receipt | Exception]:
+    """Sends transactions until each has an outcome.
+
+    A retry also has those that are pending. Otherwise the next peer could commit the later ones first.
+    """
+
+    def unsettled() -> list[_Commit]:
+        return [commit for commit in commits if commit.outcome is None]
+
+    def ask(peer: Peer) -> list[Json]:
+        verdicts = request(peer, unsettled(), tour.deadline)
+        # A peer of release 0.4.0 names no network in its answers, and calls the transactions of other networks expired.
+        if any(verdict["code"] == "expired" for verdict in verdicts):
+            tour.status(peer)
+        return verdicts
+
+    try:
+        while sent := unsettled():
+            recorded = [commit.record(verdict, tour) for commit, verdict in zip(sent, tour.do(ask), strict=True)]
+            failures = [failure for failure in recorded if failure]
+            if len(failures) < len(sent):
+                tour.progress()
+
+            has_pending = len(failures) < len(unsettled())
+            if has_pending:
+                tour.rotate()  # the peer may be cut off from the orderers
+                time.sleep(0.05)
+            elif failures:
+                tour.fail(next((failure for failure in failures if not failure.final), failures[0]))
+    except Exception as error:
+        for commit in unsettled():
+            commit.fail(copy.copy(error) if isinstance(error, Error) else error)  # each gets its own ID
+    return [commit.outcome for commit in commits if commit.outcome is not None]
+
+
+def _groups(payloads: list[bytes]) -> Iterator[list[bytes]]:
+    group: list[bytes] = []
+    total = 0
+    for payload in payloads:
+        size = _TX_OVERHEAD + len(payload)
+        is_full = len(group) == _GROUP_TXS or total + size > _GROUP_BYTES
+        if group and is_full:
+            yield group
+            group, total = [], 0
+        group.append(payload)
+        total += size
+    if group:
+        yield group
 
 
 def _encoded(value: bytes | str) -> bytes:

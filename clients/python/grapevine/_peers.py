@@ -16,9 +16,10 @@ import urllib.parse
 import urllib.request
 from base64 import b64encode
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, TypeVar
 
 Json = dict[str, Any]
+_T = TypeVar("_T")
 
 TURN = 3  # seconds for which a peer may make no progress before another one is tried
 ANSWER_TIMEOUT = 5  # seconds of silence, beyond what a request asks the peer to wait
@@ -364,7 +365,7 @@ class Tour:
     def status(self, peer: Peer) -> Json:
         return self.peers.record(peer, peer.status(self.deadline))
 
-    def do(self, call: Callable[[Peer], Json]) -> Json:
+    def do(self, call: Callable[[Peer], _T]) -> _T:
         """Calls a function with one peer after another, until it succeeds or the tour is over."""
         while True:
             self.remaining()

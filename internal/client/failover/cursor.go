@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"grapevine/api/apipb"
 )
@@ -23,8 +24,9 @@ type Cursor struct {
 // cursorSyntax is HEIGHT[.INDEX][@NETWORK[:BLOCK]]. Users store it, and the clients in other languages read it too.
 var cursorSyntax = regexp.MustCompile(`^(\d+)(?:\.(\d+))?(?:@([0-9a-f]{16})(?::([0-9a-f]{64}))?)?$`)
 
-// ParseCursor is the inverse of Cursor.String.
+// ParseCursor is the inverse of Cursor.String. It ignores white space around the text, such as the line end in a file.
 func ParseCursor(text string) (Cursor, error) {
+	text = strings.TrimSpace(text)
 	malformed := fmt.Errorf("%.120q: want a height such as 12, a height and an index such as 12.3, or a whole checkpoint of a stream", text)
 	parts := cursorSyntax.FindStringSubmatch(text)
 	if parts == nil {

@@ -47,6 +47,7 @@ type Peers struct {
 	Slack time.Duration
 
 	nodes    []*apicall.Node
+	sharing  []sharing // by peer
 	patience time.Duration
 	onOutage func(error) // see KeepTrying; may be nil
 	// alone means that there is one peer, no retry, and no network to hold it against. Calls then pass straight through.
@@ -69,6 +70,13 @@ func New(cfg Config) *Peers {
 		p.network, p.namedBy = cfg.Network.String(), "the expected network"
 	}
 	p.alone = len(p.nodes) == 1 && p.patience == 0 && p.network == ""
+
+	p.sharing = make([]sharing, len(p.nodes))
+	for i := range p.sharing {
+		p.sharing[i].send = func(ctx context.Context, wait time.Duration, txs []*block.Tx) reply {
+			return p.request(ctx, i, wait, txs)
+		}
+	}
 	return p
 }
 

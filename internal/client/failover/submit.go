@@ -3,6 +3,8 @@ package failover
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"grapevine/api/apipb"
@@ -28,22 +30,28 @@ type Verdict struct {
 // none was taken for the duration of patience. It tries other peers for those that a peer refuses for a reason of its own. It returns a
 // verdict for each transaction, also with an error.
 func (p *Peers) Submit(ctx context.Context, txs []*block.Tx, wait, patience time.Duration) ([]Verdict, error) {
-	s := &submission{tour: p.newTour(), txs: txs, wait: wait, verdicts: make([]Verdict, len(txs)), refusals: make([]int, len(txs))}
-	all := make([]int, len(txs))
-	for i := range all {
-		all[i] = i
-	}
+	s, all := p.newSubmission(txs, wait)
 	_, err := Insist(ctx, patience, all, func(open []int) ([]int, error) { return s.send(ctx, open) })
 	return s.verdicts, err
 }
 
-// submission is the state of one call of Submit. Its slices have an element for each transaction.
+// submission is the state of one call of Submit or CommitInOrder. Its slices have an element for each transaction.
 type submission struct {
 	tour     *tour
 	txs      []*block.Tx
 	wait     time.Duration
 	verdicts []Verdict
 	refusals []int // how many peers in a row have refused it for a reason of their own
+}
+
+// newSubmission returns a submission, and the indexes of all its transactions.
+func (p *Peers) newSubmission(txs []*block.Tx, wait time.Duration) (*submission, []int) {
+	s := &submission{tour: p.newTour(), txs: txs, wait: wait, verdicts: make([]Verdict, len(txs)), refusals: make([]int, len(txs))}
+	all := make([]int, len(txs))
+	for i := range all {
+		all[i] = i
+	}
+	return s, all
 }
 
 // send gets a verdict on the transactions with some indexes, and returns the indexes of those to submit again.
@@ -55,19 +63,18 @@ func (s *submission) send(ctx context.Context, open []int) (again []int, err err
 	for len(open) > 0 {
 		count := apicall.SubmitBatch(txs) // the time limit is for one request
 		err := s.tour.do(ctx, s.wait+uploadTime(txs[:count]), func(ctx context.Context, _ *apicall.Node) error {
-			ctx, attempts := apiconn.Track(ctx)
-			answers, err := s.tour.submit(ctx, s.wait, txs[:count])
-			if attempts.Abandoned() || err != nil && MayHaveArrived(err) {
+			got := s.request(ctx, txs[:count])
+			if got.inDoubt {
 				for _, i := range open[:count] {
 					s.verdicts[i] = Verdict{InDoubt: true} // an earlier refusal no longer holds
 				}
 			}
-			for k, v := range answers {
+			for k, v := range got.verdicts {
 				if s.record(open[k], v) {
 					again = append(again, open[k])
 				}
 			}
-			return err
+			return got.err
 		})
 		if err != nil {
 			return again, err
@@ -79,6 +86,43 @@ func (s *submission) send(ctx context.Context, open []int) (again []int, err err
 		s.tour.rotate()
 	}
 	return again, nil
+}
+
+// reply is the outcome of one request: a verdict on each transaction, or an error.
+type reply struct {
+	verdicts []*apipb.TxVerdict
+	err      error
+	inDoubt  bool // the peer may have accepted the transactions without an answer
+}
+
+// request sends transactions to the peer in use. A single payload may share the request with those of other calls.
+func (s *submission) request(ctx context.Context, txs []*block.Tx) reply {
+	p, at := s.tour.peers, s.tour.at
+	if len(txs) == 1 && txs[0].Kind == block.KindPayload { // a change of the rules is exempt from admission only if it is alone
+		return p.sharing[at].submit(ctx, s.wait, txs[0])
+	}
+	return p.request(ctx, at, s.wait, txs)
+}
+
+// request makes one request to the peer with an index.
+func (p *Peers) request(ctx context.Context, at int, wait time.Duration, txs []*block.Tx) reply {
+	ctx, attempts := apiconn.Track(p.checking(ctx, at, 0))
+	verdicts, err := p.submitTo(ctx, at, wait, txs)
+	return reply{verdicts: verdicts, err: err, inDoubt: attempts.Abandoned() || err != nil && MayHaveArrived(err)}
+}
+
+// submitTo submits transactions to the peer with an index. A node of release 0.4.0 names no network in its answers, and calls the
+// transactions of other networks expired. So that verdict counts only if the peer's status still shows the right network.
+func (p *Peers) submitTo(ctx context.Context, at int, wait time.Duration, txs []*block.Tx) ([]*apipb.TxVerdict, error) {
+	verdicts, err := p.nodes[at].Submit(ctx, wait, txs)
+	if !p.alone && slices.ContainsFunc(verdicts, func(v *apipb.TxVerdict) bool { return v.Code == string(refusal.Expired) }) {
+		if _, err := p.status(ctx, at); errors.Is(err, errOtherNetwork) {
+			return nil, err
+		} else if err != nil { // it is not wrapped, since it is no refusal of the submission
+			return nil, fmt.Errorf("confirming an expiry: %v", err)
+		}
+	}
+	return verdicts, err
 }
 
 // record notes the verdict on a transaction, and reports whether to submit it again.

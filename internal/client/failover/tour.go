@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/internal/client/apicall"
 	"grapevine/internal/client/apiconn"
@@ -163,20 +161,6 @@ func (t *tour) attempt(ctx context.Context, wait time.Duration, f func(context.C
 		return silent
 	}
 	return err
-}
-
-// submit submits transactions to the peer in use. A node of release 0.4.0 names no network in its answers, and calls the transactions of
-// other networks expired. So that verdict counts only if the peer's status still shows the right network.
-func (t *tour) submit(ctx context.Context, wait time.Duration, txs []*block.Tx) ([]*apipb.TxVerdict, error) {
-	verdicts, err := t.peers.nodes[t.at].Submit(ctx, wait, txs)
-	if !t.peers.alone && slices.ContainsFunc(verdicts, func(v *apipb.TxVerdict) bool { return v.Code == string(refusal.Expired) }) {
-		if _, err := t.peers.status(ctx, t.at); errors.Is(err, errOtherNetwork) {
-			return nil, err
-		} else if err != nil { // it is not wrapped, since it is no refusal of the submission
-			return nil, fmt.Errorf("confirming an expiry: %v", err)
-		}
-	}
-	return verdicts, err
 }
 
 // progress forgets all failures, and renews the patience.

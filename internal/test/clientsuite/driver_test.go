@@ -40,6 +40,8 @@ type request struct {
 	Tx      []byte          `json:"tx"`
 	Senders []string        `json:"senders"`
 	From    cursor          `json:"from"`
+	// Payloads are for submit-all.
+	Payloads []string `json:"payloads"`
 	// Checkpoint is for read, which reads a stream with the filter in Options to its end. Calls of read must not overlap.
 	Checkpoint string `json:"checkpoint"`
 }
@@ -62,6 +64,7 @@ type reply struct {
 	Value    string   // a result's log, an answer, or the last checkpoint
 	Payloads []string // in a stream's item; read adds their results
 	Warnings int      // during read
+	Each     []reply  // of submit-all
 }
 
 // driver makes calls in one language. Calls may overlap.
@@ -201,6 +204,8 @@ func (c *goClient) call(ctx context.Context, r request) (got reply, err error) {
 		return replyOf(c.Submit(ctx, []byte(r.Payload)))
 	case "commit":
 		return replyOf(c.Commit(ctx, testkit.Must(block.DecodeTx(r.Tx))))
+	case "submit-all":
+		return c.submitAll(ctx, r.Payloads)
 	case "query":
 		answer, err := c.Query(ctx, client.Query{Path: r.Path, Data: []byte(r.Payload)})
 		return reply{Value: string(answer.Data), Height: answer.Height}, err
@@ -214,6 +219,23 @@ func (c *goClient) call(ctx context.Context, r request) (got reply, err error) {
 		if c.stop(); c.Client != nil {
 			c.Close()
 		}
+	}
+	return got, err
+}
+
+func (c *goClient) submitAll(ctx context.Context, texts []string) (got reply, _ error) {
+	var payloads [][]byte
+	for _, text := range texts {
+		payloads = append(payloads, []byte(text))
+	}
+
+	receipts, err := c.SubmitAll(ctx, payloads)
+	errs := make([]error, len(receipts))
+	if incomplete, ok := errors.AsType[*client.IncompleteError](err); ok {
+		errs, err = incomplete.Errors, nil
+	}
+	for i, r := range receipts {
+		got.Each = append(got.Each, classify(replyOf(r, errs[i])))
 	}
 	return got, err
 }

@@ -96,6 +96,8 @@ func streamCases(t *testing.T, w *world) []streamCase {
 		{name: "a failure advances the checkpoint", filter: `"successful":true,"to":3`, want: "a=1(0 set)", last: at("4", 3)},
 		{name: "times", filter: fmt.Sprintf(`"since":%q,"until":%q`, after[0], after[1]), want: "b=fail"},
 		{name: "after a block", checkpoint: at("4", 3), filter: `"to":4`, want: "c=3"},
+		{name: "with a line end", checkpoint: at("4", 3) + "\r\n", filter: `"to":4`, want: "c=3"},
+		{name: "only a line end", checkpoint: "\n", outcome: "Error", want: "whole checkpoint"},
 		{name: "within a block", checkpoint: at("3.1", 3), filter: `"to":4`, want: "c=3"},
 		{name: "after a pruned block", peers: pruned, checkpoint: at("4", 3), filter: `"to":4`, want: "c=3"},
 		{name: "at the end of a pruned block", peers: pruned, checkpoint: at("3.1", 3), filter: `"to":4`, want: "c=3"},

@@ -1,0 +1,144 @@
+package failover
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"grapevine/block"
+)
+
+const (
+	// gatherStep is how long a request gathers transactions, for each request that is still unanswered. So a lone submission
+	// leaves at once, and few requests are open even if commits are slow. Waiting for an answer instead would miss a block.
+	gatherStep = 3 * time.Millisecond
+	maxGather  = 100 * time.Millisecond
+	// maxSharedBytes bounds the transactions of a shared request. It is the default max_tx_bytes, so that the request needs
+	// no more of a proxy or of a slow link than a single transaction may.
+	maxSharedBytes = 64 << 10
+)
+
+// sharing puts concurrent submissions to one peer into common requests, which cost the network far less. Each submission
+// keeps its own tour, and so its retries and time limits.
+type sharing struct {
+	send func(ctx context.Context, wait time.Duration, txs []*block.Tx) reply
+
+	mu        sync.Mutex     // guards all below, and the calls of requests
+	running   int            // requests without an answer
+	gathering *sharedRequest // nil: none
+}
+
+// sharedRequest is a request for several calls. It ends when the last of them has left.
+type sharedRequest struct {
+	wait   time.Duration
+	calls  []*sharedCall // those that have not left
+	bytes  int
+	cancel context.CancelCauseFunc // nil: it is not sent yet
+}
+
+type sharedCall struct {
+	tx    *block.Tx
+	reply chan reply // has room for it
+}
+
+// submit returns the peer's reply to one transaction.
+func (s *sharing) submit(ctx context.Context, wait time.Duration, tx *block.Tx) reply {
+	if ctx.Err() != nil {
+		return reply{err: context.Cause(ctx)}
+	}
+	call := &sharedCall{tx: tx, reply: make(chan reply, 1)}
+	request := s.join(call, wait)
+	if request == nil {
+		defer s.finish()
+		return s.send(ctx, wait, []*block.Tx{tx})
+	}
+
+	var got reply
+	select {
+	case got = <-call.reply:
+	case <-ctx.Done():
+		return s.leave(request, call, context.Cause(ctx))
+	}
+	if !isFinal(got.err) {
+		return got
+	}
+
+	// A proxy may have refused the request for its size, or for another call's payload.
+	alone := s.send(ctx, wait, []*block.Tx{tx})
+	alone.inDoubt = alone.inDoubt || got.inDoubt
+	return alone
+}
+
+// join adds a call to the next request. If it returns nil, the caller sends a request of its own, and then calls finish.
+func (s *sharing) join(call *sharedCall, wait time.Duration) *sharedRequest {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	size, r := call.tx.Size(), s.gathering
+	isLone := s.running == 0 && r == nil
+	if isLone || size > maxSharedBytes/2 {
+		s.running++
+		return nil
+	}
+
+	fits := r != nil && r.wait == wait && r.bytes+size <= maxSharedBytes
+	if !fits {
+		r = &sharedRequest{wait: wait}
+		s.gathering = r
+		time.AfterFunc(min(time.Duration(max(s.running, 1))*gatherStep, maxGather), func() { s.run(r) })
+	}
+	r.calls = append(r.calls, call)
+	r.bytes += size
+	return r
+}
+
+func (s *sharing) finish() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running--
+}
+
+// run sends a request, and gives each call its part of the reply.
+func (s *sharing) run(r *sharedRequest) {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+
+	s.mu.Lock()
+	if s.gathering == r {
+		s.gathering = nil
+	}
+	r.cancel = cancel
+	calls := slices.Clone(r.calls)
+	s.running++
+	s.mu.Unlock()
+
+	txs := make([]*block.Tx, len(calls))
+	for i, call := range calls {
+		txs[i] = call.tx
+	}
+	whole := s.send(ctx, r.wait, txs) // without transactions it sends nothing
+	s.finish()
+
+	for i, call := range calls {
+		part := whole
+		if whole.err == nil {
+			part.verdicts = whole.verdicts[i : i+1]
+		}
+		call.reply <- part
+	}
+}
+
+// leave takes a call out of a request, and returns what is known of its transaction.
+func (s *sharing) leave(r *sharedRequest, call *sharedCall, cause error) reply {
+	s.mu.Lock()
+	r.calls = slices.DeleteFunc(r.calls, func(c *sharedCall) bool { return c == call })
+	isSent, isLast := r.cancel != nil, len(r.calls) == 0
+	s.mu.Unlock()
+
+	if isSent && isLast {
+		r.cancel(cause) // the transport replaces its connection if the cause is silence
+		return <-call.reply
+	}
+	return reply{err: cause, inDoubt: isSent}
+}

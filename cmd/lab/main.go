@@ -119,6 +119,16 @@ func listColumns(width int) []report.Column[listedScenario] {
 	}
 }
 
+const benchExamples = `  lab bench --quick
+  lab bench --estimate
+  lab bench --update --only 'txs-*' --protocol grapevine --jobs 2 && git diff
+  lab bench --tables
+  lab bench --throughput --duration 1m
+  lab bench --throughput --abci 3 --orderers 4 --duration 20s
+  lab bench --throughput --orderers 4 --pairs 5 --rate 20000 --duration 15s
+  lab bench --throughput --shape client --pairs 3 --duration 10s
+  lab bench --throughput --secure --pairs 5 --rate 30000 --duration 15s`
+
 func benchCommand(p *processRunner) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
@@ -144,16 +154,11 @@ kvstore. It fetches and builds CometBFT in a temporary directory. With --pairs i
 BFT with Raft instead, and fails if BFT commits less than 90 % of what Raft commits.
 With --pairs and --secure it compares secured peers with plain ones in the same way.
 With --abci both systems execute kvstore behind a socket, and the command fails if Grapevine
-executes less than 1.5 times as many transactions.`,
-		Example: `  lab bench --quick
-  lab bench --estimate
-  lab bench --update --only 'txs-*' --protocol grapevine --jobs 2 && git diff
-  lab bench --tables
-  lab bench --throughput --duration 1m
-  lab bench --throughput --abci 3 --orderers 4 --duration 20s
-  lab bench --throughput --orderers 4 --pairs 5 --rate 20000 --duration 15s
-  lab bench --throughput --secure --pairs 5 --rate 30000 --duration 15s`,
-		Args: cobra.NoArgs,
+executes less than 1.5 times as many transactions.
+With --pairs and --shape it compares the cost of another shape of load with that of batches,
+and with --baseline the cost of two peer programs.`,
+		Example: benchExamples,
+		Args:    cobra.NoArgs,
 	}
 	o := bench.Options{File: "testnet/bench/results.json", Cache: "bin/bench-cache", Jobs: 1}
 	cmd.Flags().Var(cli.Path(&o.File), "file", "file with the committed results")

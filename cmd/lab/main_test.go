@@ -44,6 +44,7 @@ func TestWrongUsage(t *testing.T) {
 		{"survey", "--class", "odd"}, {"survey", "--duration", "2m"}, {"survey", "--print", "1", "-o", "json"},
 		{"list", "x"}, {"bench", "x"}, {"bench", "--fast"},
 		{"bench", "--rate", "9"}, {"bench", "--throughput", "--quick"}, {"bench", "--throughput", "--rate", "0"}, {"bench", "--throughput", "--size", "3"},
+		{"bench", "--throughput", "--shape", "round"}, {"bench", "--throughput", "--shape", "restarted"}, {"bench", "--throughput", "--baseline", "peer"},
 		{"bench", "--throughput", "--pairs", "3"}, {"bench", "--throughput", "--secure"}, {"bench", "--throughput", "--orderers", "4", "--ordering", "paxos"},
 	} {
 		if r := lab(t, args...).Want(t, cli.ExitUsage, "--help"); r.Out != "" {

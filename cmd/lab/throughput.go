@@ -1,7 +1,11 @@
 package main
 
 import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -28,25 +32,40 @@ func (t *throughputFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&t.Ordering, "ordering", "bft", "throughput: protocol of several orderers, bft or raft")
 	flags.Var(cli.Count(&t.Pairs, 0, 100), "pairs", "throughput: compare BFT with Raft in this number of pairs of runs, and omit CometBFT")
 	flags.BoolVar(&t.Secure, "secure", false, "throughput: with --pairs, compare peers that have TLS, tokens and 10,000 writers with plain ones")
+	flags.StringVar(&t.Shape, "shape", "", "throughput: shape of the load, which --pairs compares with batches: "+strings.Join(throughput.Shapes(), ", "))
+	flags.Var(cli.Count(&t.Fill, 0, 1_000_000_000), "fill", "throughput: number of transactions in the ledgers before the measurement")
+	flags.Var(cli.Path(&t.Peer), "peer-binary", "throughput: path of the peer program (default: built from the source)")
+	flags.Var(cli.Path(&t.Baseline), "baseline", "throughput: path of another peer program, which --pairs compares under the same load")
 }
 
 // check returns an error for values without a meaning, and for flags that do not belong together.
 func (t *throughputFlags) check(flags *pflag.FlagSet) error {
-	others, hint := []string{"abci", "rate", "comet-rate", "duration", "size", "orderers", "ordering", "pairs", "secure"}, "needs --throughput"
+	others := []string{"abci", "rate", "comet-rate", "duration", "size", "orderers", "ordering", "pairs", "secure", "shape", "fill", "peer-binary", "baseline"}
+	hint := "needs --throughput"
 	if t.enabled {
 		others, hint = []string{"file", "quick", "update", "tables", "estimate", "only", "protocol", "seeds", "jobs"}, "means nothing with --throughput"
 	}
 	if i := slices.IndexFunc(others, flags.Changed); i >= 0 {
 		return cli.Usagef("--%s %s", others[i], hint)
 	}
+
+	comparesCost := t.Shape != "" || t.Baseline != ""
 	switch {
+	case t.Shape != "" && !slices.Contains(throughput.Shapes(), t.Shape):
+		return cli.Usagef("--shape %q: want one of %s", t.Shape, strings.Join(throughput.Shapes(), ", "))
+	case (comparesCost || t.Fill > 0) && (t.Secure || t.ABCIPairs > 0):
+		return cli.Usagef("--shape, --fill and --baseline do not work with --secure or --abci: leave one of them out")
+	case t.Baseline != "" && t.Pairs == 0:
+		return cli.Usagef("--baseline compares pairs of runs: add --pairs 5")
+	case t.Shape == "restarted" && t.Fill == 0:
+		return cli.Usagef("--shape restarted needs a filled ledger: add --fill 1500000")
 	case t.ABCIPairs > 0 && t.Pairs > 0:
 		return cli.Usagef("--abci and --pairs are different comparisons: use only one of them")
 	case t.Ordering != "bft" && t.Ordering != "raft":
 		return cli.Usagef("--ordering %q: want bft or raft", t.Ordering)
 	case t.Secure && t.Pairs == 0:
 		return cli.Usagef("--secure compares pairs of runs: add --pairs 5")
-	case t.Orderers == 1 && (t.Pairs > 0 && !t.Secure || flags.Changed("ordering")):
+	case t.Orderers == 1 && (t.Pairs > 0 && !t.Secure && !comparesCost || flags.Changed("ordering")):
 		return cli.Usagef("--ordering and --pairs need several orderers: add --orderers 4")
 	case t.Pairs > 0 && (flags.Changed("ordering") || flags.Changed("comet-rate")):
 		return cli.Usagef("--ordering and --comet-rate mean nothing with --pairs")
@@ -56,6 +75,23 @@ func (t *throughputFlags) check(flags *pflag.FlagSet) error {
 	}
 	if t.Size < throughput.MinSize {
 		return cli.Usagef("--size is %d: want at least %d bytes, so that random payloads differ", t.Size, throughput.MinSize)
+	}
+	return t.findPrograms()
+}
+
+// findPrograms makes the paths of the given peer programs absolute.
+func (t *throughputFlags) findPrograms() error {
+	for flag, path := range map[string]*string{"peer-binary": &t.Peer, "baseline": &t.Baseline} {
+		if *path == "" {
+			continue
+		}
+		found, err := exec.LookPath(*path)
+		if err == nil {
+			*path, err = filepath.Abs(found)
+		}
+		if err != nil {
+			return cli.NotFound(fmt.Errorf("--%s: %w", flag, err))
+		}
 	}
 	return nil
 }

@@ -1,10 +1,12 @@
 package throughput
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,6 +40,7 @@ func buildPeer(ctx context.Context, dir string) (string, error) {
 // measureGrapevine measures a new network of peers in a directory.
 func measureGrapevine(ctx context.Context, o Options, program, dir string, notes io.Writer) (row Row, err error) {
 	cfg := local.Config{Dir: dir, Peers: Nodes, Orderers: o.Orderers, Ordering: o.Ordering, Binary: program, Secure: o.Secure, App: o.kvstoreCommand}
+	cfg.MinBlockInterval = o.shape().interval
 	if o.Secure {
 		cfg.Writers = genesis.MaxWriters
 	}
@@ -49,16 +52,11 @@ func measureGrapevine(ctx context.Context, o Options, program, dir string, notes
 		_, ended := net.End(stopping)
 		err = errors.Join(err, ended)
 	}()
-	starts, err := net.Start(net.All())
-	if err == nil {
-		err = net.Await(ctx, starts)
-	}
-	if err != nil {
+	if err := startPeers(ctx, net); err != nil {
 		return row, err
 	}
-	var sender traffic.Sender
-	var pids []int
-	var stores kvstores
+
+	sender := &traffic.Sender{}
 	for _, p := range net.Peers {
 		client, err := dial(net.Network, p)
 		if err != nil {
@@ -66,37 +64,124 @@ func measureGrapevine(ctx context.Context, o Options, program, dir string, notes
 		}
 		defer client.Close()
 		sender.Peers = append(sender.Peers, traffic.Peer{Name: p.Name(), Client: client})
-		pids = append(pids, p.Process.PID)
-		if cfg.App != "" {
+	}
+
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	r := &peerRun{Options: o, net: net, sender: sender, notes: notes}
+	if err := r.prepare(ctx); err != nil {
+		return row, err
+	}
+	return r.measure(ctx)
+}
+
+func startPeers(ctx context.Context, net *local.Session) error {
+	starts, err := net.Start(net.All())
+	if err != nil {
+		return err
+	}
+	return net.Await(ctx, starts)
+}
+
+// peerRun is the measurement of a running network.
+type peerRun struct {
+	Options
+	net    *local.Session
+	sender *traffic.Sender
+	notes  io.Writer
+	filled int // transactions in the chain before the measurement
+}
+
+// prepare fills the ledgers, and restarts the peers if the shape asks for that.
+func (r *peerRun) prepare(ctx context.Context) error {
+	for r.filled < r.Fill { // an overloaded network refuses some
+		fmt.Fprintf(r.notes, "   filling the ledgers: %d of %d transactions\n", r.filled, r.Fill)
+		load, _, err := r.newLoad(ctx)
+		if err != nil {
+			return err
+		}
+		load.Sender, load.SignAhead = r.sender, 0
+		load.Duration = time.Duration(math.Ceil(float64(r.Fill-r.filled)/r.Rate)) * time.Second
+
+		res, err := load.Run(ctx)
+		if res.Accepted == 0 {
+			return fmt.Errorf("filling the ledgers: %w", cmp.Or(err, res.Err(), context.Cause(ctx)))
+		}
+		if r.filled, _, err = r.settle(ctx); err != nil {
+			return err
+		}
+	}
+
+	if !r.shape().restarts {
+		return nil
+	}
+	if err := r.net.Kill(r.net.All()); err != nil {
+		return err
+	}
+	return startPeers(ctx, r.net)
+}
+
+// newLoad returns a load whose expiry follows the chain until ctx is done, and the chain's height.
+func (r *peerRun) newLoad(ctx context.Context) (load traffic.Load, height uint64, err error) {
+	status, err := r.sender.Status(ctx)
+	if err != nil {
+		return load, 0, err
+	}
+	load = r.load(r.sender)
+	if load.Genesis, err = block.ParseID(status.GenesisId); err != nil {
+		return load, 0, err
+	}
+	load.Expiry = r.sender.Follow(ctx, status)
+	load.Keys, err = r.net.WriterKeys(senders)
+	return load, status.Height, err
+}
+
+// settle waits until the pools are empty. It returns the number of transactions in the chain, and when the wait ended.
+func (r *peerRun) settle(ctx context.Context) (int, time.Time, error) {
+	err := ledgers.Quiet(ctx, r.sender.Peers, settling, func(uint32) {})
+	at := time.Now()
+	if err != nil {
+		return 0, at, err
+	}
+	total, err := countTxs(ctx, r.sender.Peers[0])
+	return total, at, err
+}
+
+func (r *peerRun) measure(ctx context.Context) (Row, error) {
+	var pids []int
+	var apis []string
+	var stores kvstores
+	for _, p := range r.net.Peers {
+		pids, apis = append(pids, p.Process.PID), append(apis, p.API)
+		if r.kvstoreCommand != "" {
 			pids, stores = append(pids, p.App.Process.PID), append(stores, p.App.Address)
 		}
 	}
-	status, err := sender.Status(ctx)
+
+	load, height, err := r.newLoad(ctx)
 	if err != nil {
-		return row, err
+		return Row{}, err
 	}
-	load := o.load(&sender)
-	if load.Genesis, err = block.ParseID(status.GenesisId); err != nil {
-		return row, err
-	}
-	if load.Keys, err = net.WriterKeys(senders); err != nil {
-		return row, err
-	}
-	following, stop := context.WithCancel(ctx)
-	defer stop()
-	load.Expiry = sender.Follow(following, status)
-	if cfg.App != "" {
+	if r.kvstoreCommand != "" {
 		load.Shape = cometbft.KeyValue
-		return measure(ctx, load, pids, notes, stores.settle)
+		return measure(ctx, load, pids, r.notes, stores.settle)
 	}
-	row, err = measure(ctx, load, pids, notes, func(ctx context.Context, _ int) (int, time.Time, error) {
-		err := ledgers.Quiet(ctx, sender.Peers, settling, func(uint32) {})
-		at := time.Now()
+
+	var from source = load
+	if r.shape().usesClient {
+		from = clientLoad{peers: apis, size: r.Size, duration: r.Duration}
+	}
+	streams, err := follow(ctx, apis, r.shape().followers, height)
+	if err != nil {
+		return Row{}, err
+	}
+
+	row, err := measure(ctx, from, pids, r.notes, func(ctx context.Context, accepted int) (int, time.Time, error) {
+		total, at, err := r.settle(ctx)
 		if err != nil {
 			return 0, at, err
 		}
-		committed, err := countTxs(ctx, sender.Peers[0])
-		return committed, at, err
+		return total - r.filled, at, streams.await(ctx, accepted)
 	})
 	row.Network = "Grapevine"
 	return row, err
@@ -116,7 +201,11 @@ func dial(net *local.Network, p local.Peer) (*api.Client, error) {
 
 // load returns the load for a network.
 func (o Options) load(to traffic.Deliverer) traffic.Load {
-	return traffic.Load{Rate: o.Rate, Duration: o.Duration, Size: o.Size, Senders: senders, Sender: to, SignAhead: min(o.Duration, maxSignAhead)}
+	if o.shape().isSingle {
+		to = singly{to, make(chan struct{}, callers)}
+	}
+	keys := cmp.Or(o.shape().senders, senders)
+	return traffic.Load{Rate: o.Rate, Duration: o.Duration, Size: o.Size, Senders: keys, Sender: to, SignAhead: min(o.Duration, maxSignAhead)}
 }
 
 // countTxs returns the number of transactions in a peer's ledger.

@@ -1,6 +1,7 @@
 package throughput
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,14 @@ const leastShare = 0.9
 // variants returns the two networks that comparePairs measures, and their names.
 func (o Options) variants() (variants [2]Options, names [2]string) {
 	variants = [2]Options{o, o}
+	if o.Baseline != "" {
+		variants[1].Peer = o.Baseline
+		return variants, [2]string{"peer", "baseline"}
+	}
+	if o.Shape != "" {
+		variants[1].Shape = ""
+		return variants, [2]string{o.Shape, shapes[0].name}
+	}
 	if o.Secure {
 		variants[1].Secure = false
 		return variants, [2]string{"secured", "plain"}
@@ -33,9 +42,9 @@ func comparePairs(ctx context.Context, o Options, program, dir string, out, note
 	var runs [2][]Row
 	for pair := range o.Pairs {
 		for _, i := range []int{pair % 2, 1 - pair%2} {
-			fmt.Fprintf(notes, "-- pair %d of %d, %s: %v with %v transactions per second\n", pair+1, o.Pairs, names[i], o.Duration, o.Rate)
+			fmt.Fprintf(notes, "-- pair %d of %d, %s: %s\n", pair+1, o.Pairs, names[i], variants[i].describeLoad())
 			netDir := filepath.Join(dir, names[i])
-			row, err := measureGrapevine(ctx, variants[i], program, netDir, notes)
+			row, err := measureGrapevine(ctx, variants[i], cmp.Or(variants[i].Peer, program), netDir, notes)
 			if err := errors.Join(err, os.RemoveAll(netDir)); err != nil {
 				return fmt.Errorf("measuring %s: %w", names[i], err)
 			}
@@ -76,11 +85,16 @@ func writePairs(w io.Writer, o Options, runs [2][]Row) error {
 		return err
 	}
 	first, second := runs[0][0].Network, runs[1][0].Network
-	var shares []float64
+	var shares, costs []float64
 	for i, row := range runs[0] {
 		shares = append(shares, row.Rate()/max(runs[1][i].Rate(), 1))
+		costs = append(costs, row.microseconds()/max(runs[1][i].microseconds(), 1))
 	}
 	if _, err := fmt.Fprintf(w, "\nRatio of %s to %s within a pair: %s\n", first, second, median.WithRange("%.2f", shares)); err != nil {
+		return err
+	}
+	if o.Shape != "" || o.Baseline != "" { // these comparisons have no bound
+		_, err := fmt.Fprintf(w, "Ratio of their processor time per transaction, with the shape %s: %s\n", o.shape().name, median.WithRange("%.2f", costs))
 		return err
 	}
 	if median.Of(shares) < leastShare {

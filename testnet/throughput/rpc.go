@@ -41,7 +41,7 @@ func (v *validator) post(ctx context.Context, request []byte, response any) erro
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	res, err := client.Do(req)
+	res, err := httpClient.Do(req)
 	if err != nil {
 		return err
 	}
@@ -52,8 +52,8 @@ func (v *validator) post(ctx context.Context, request []byte, response any) erro
 	return nil
 }
 
-// client keeps a connection for each concurrent request, and uses no proxy.
-var client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}}
+// httpClient keeps a connection for each concurrent request, and uses no proxy.
+var httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: callers}}
 
 // rpcError is the error in a JSON-RPC response.
 type rpcError struct {
@@ -79,8 +79,12 @@ func (v validators) Count() int { return len(v) }
 // Deliver implements traffic.Deliverer. It submits the payloads as kvstore's transactions to one validator.
 func (v validators) Deliver(ctx context.Context, to int, txs []*block.Tx) (traffic.Outcome, error) {
 	var out traffic.Outcome
-	var verdicts []verdict
-	if err := v[to].post(ctx, broadcast(txs), &verdicts); err != nil {
+	verdicts := make([]verdict, 1)
+	var response any = &verdicts
+	if len(txs) == 1 { // CometBFT answers a batch of one without a list
+		response = &verdicts[0]
+	}
+	if err := v[to].post(ctx, broadcast(txs), response); err != nil {
 		return out, err
 	}
 	if len(verdicts) != len(txs) {

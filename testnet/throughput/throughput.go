@@ -6,7 +6,8 @@
 //
 //	throughput.go  the measurement, and its table
 //	grapevine.go   the network of Grapevine peers
-//	pairs.go       BFT beside Raft, or secured beside plain, instead of CometBFT
+//	shapes.go      other shapes of load than batches
+//	pairs.go       two variants of Grapevine, instead of CometBFT
 //	comet.go       starts the validators of CometBFT
 //	kvstore.go     both systems with kvstore behind a socket
 //	rpc.go         submits transactions to validators, and reads their blocks
@@ -21,6 +22,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -48,6 +50,14 @@ type Options struct {
 	Pairs int
 	// Secure gives the peers TLS, tokens, and the longest list of writers. Pairs then compare that with a plain network.
 	Secure bool
+	// Shape is one of Shapes; empty means "batches". Pairs then compare it with batches. It excludes Secure and ABCIPairs.
+	Shape string
+	// Fill is the number of transactions that Grapevine commits before the measurement.
+	Fill int
+	// Peer is the path of the peer program. Empty means that Run builds it from the source.
+	Peer string
+	// Baseline, unless it is empty, is the path of another peer program. Pairs then compare the two under the same load.
+	Baseline string
 
 	kvstoreCommand string // runs the application of each Grapevine peer; empty: they have none
 }
@@ -84,14 +94,19 @@ func (r Row) Rate() float64 { return float64(r.Committed) / max(r.Took.Seconds()
 // Run measures both networks, and writes the table to out and progress to notes. If CometBFT cannot be fetched or
 // built, the table has only Grapevine's row. When Run returns, all processes that it started have ended.
 func Run(ctx context.Context, o Options, out, notes io.Writer) (err error) {
+	if o.Shape != "" && !slices.Contains(Shapes(), o.Shape) {
+		return fmt.Errorf("the shape is %q: want one of %s", o.Shape, strings.Join(Shapes(), ", "))
+	}
 	dir, err := os.MkdirTemp("", "lab-throughput-")
 	if err != nil {
 		return fmt.Errorf("making a directory for the networks: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	program, err := buildPeer(ctx, dir)
-	if err != nil {
-		return err
+	program := o.Peer
+	if program == "" {
+		if program, err = buildPeer(ctx, dir); err != nil {
+			return err
+		}
 	}
 	if o.Pairs > 0 {
 		return comparePairs(ctx, o, program, dir, out, notes)
@@ -99,12 +114,15 @@ func Run(ctx context.Context, o Options, out, notes io.Writer) (err error) {
 	if o.ABCIPairs > 0 {
 		return compareExecution(ctx, o, program, dir, out, notes)
 	}
-	fmt.Fprintf(notes, "-- CometBFT %s: fetching and building\n", cometbft.Version)
-	comet, cometErr := cometbft.Build(ctx, dir, cometbft.Node, cometbft.Version)
+	comet, cometErr := "", errors.New("it gets only batches and single requests, on an empty chain")
+	if o.suitsComet() {
+		fmt.Fprintf(notes, "-- CometBFT %s: fetching and building\n", cometbft.Version)
+		comet, cometErr = cometbft.Build(ctx, dir, cometbft.Node, cometbft.Version)
+	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	fmt.Fprintf(notes, "-- Grapevine: %v with %v transactions per second\n", o.Duration, o.Rate)
+	fmt.Fprintf(notes, "-- Grapevine: %s\n", o.describeLoad())
 	row, err := measureGrapevine(ctx, o, program, filepath.Join(dir, "grapevine"), notes)
 	if err != nil {
 		return fmt.Errorf("measuring Grapevine: %w", err)
@@ -125,8 +143,13 @@ func Run(ctx context.Context, o Options, out, notes io.Writer) (err error) {
 // when the last of them was committed.
 type settler func(ctx context.Context, accepted int) (committed int, at time.Time, err error)
 
+// source submits transactions, as traffic.Load does.
+type source interface {
+	Run(context.Context) (traffic.Result, error)
+}
+
 // measure submits a load, and waits until it is committed. The processes are those of the network's nodes.
-func measure(ctx context.Context, load traffic.Load, pids []int, notes io.Writer, settle settler) (Row, error) {
+func measure(ctx context.Context, load source, pids []int, notes io.Writer, settle settler) (Row, error) {
 	before := cputime.Now(pids)
 	res, err := load.Run(ctx)
 	if err != nil {
@@ -154,13 +177,17 @@ func measure(ctx context.Context, load traffic.Load, pids []int, notes io.Writer
 		fmt.Fprintf(notes, "   other programs used %.0f %% of the processors: repeat the measurement when they are idle\n", 100*share)
 	}
 	row := Row{
-		Offered:   load.Rate,
+		Offered:   float64(res.Offered) / res.Seconds,
 		Committed: committed,
 		Took:      time.Duration(res.Seconds*float64(time.Second)) + at.Sub(answered),
 		P95:       time.Duration(res.P95 * float64(time.Millisecond)),
 		Processor: used.Nodes,
 	}
-	if row.Rate() > saturated*load.Rate {
+	paced, hasRate := load.(traffic.Load)
+	if hasRate {
+		row.Offered = paced.Rate
+	}
+	if hasRate && row.Rate() > saturated*paced.Rate {
 		fmt.Fprintln(notes, "   this network has committed nearly all that it was offered: it may commit more at a higher rate")
 	}
 	for _, pid := range pids {
@@ -188,6 +215,14 @@ What differs:
 - CometBFT's consensus is Byzantine fault tolerant; Grapevine has %s.
 `, ratio(rows[0], rows[1]), o.ordering())
 	return err
+}
+
+// describeLoad describes what Grapevine gets.
+func (o Options) describeLoad() string {
+	if o.shape().usesClient {
+		return fmt.Sprintf("%v with %d concurrent calls", o.Duration, callers)
+	}
+	return fmt.Sprintf("%v with %v transactions per second", o.Duration, o.Rate)
 }
 
 // ordering describes how the orderers agree on blocks.

@@ -121,3 +121,16 @@ func TestVerdicts(t *testing.T) {
 		t.Errorf("%+v, %v: want one accepted and two refused", out, err)
 	}
 }
+
+func TestValidatorsGetSingleRequests(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, `{"id":0,"result":{"code":0,"log":""}}`)
+	}))
+	defer server.Close()
+
+	load := Options{Shape: "single"}.load(validators{{url: server.URL}})
+	tx := block.TxFields{Payload: make([]byte, MinSize)}.WithSignature(block.Signature{})
+	if out, err := load.Sender.Deliver(t.Context(), 0, []*block.Tx{tx, tx, tx}); err != nil || out.Accepted != 3 {
+		t.Errorf("%+v, %v: want three accepted", out, err)
+	}
+}

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"grapevine/cmd/internal/cli"
+	"grapevine/internal/test/testkit"
+)
+
+func TestShapesOfLoad(t *testing.T) {
+	testkit.Slow(t)
+	peer := built.Path(t)
+	common := []string{"bench", "--throughput", "--peer-binary", peer, "--rate", "100", "--duration", "200ms"}
+	for want, args := range map[string][]string{
+		"Ratio of client to batches": {"--shape", "client", "--pairs", "1"},
+		"Ratio of peer to baseline":  {"--shape", "followers", "--pairs", "1", "--baseline", peer},
+		"| Grapevine | 100 |":        {"--shape", "restarted", "--fill", "50"},
+	} {
+		if r := lab(t, append(common, args...)...).Want(t, cli.ExitOK); !strings.Contains(r.Out, want) {
+			t.Errorf("%q: no %q in\n%s", args, want, r.Out)
+		}
+	}
+}

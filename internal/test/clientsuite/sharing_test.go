@@ -176,7 +176,7 @@ func (s *submitter) ownTimeouts() {
 
 	timeout := 0.0
 	s.untilShared(&isMet, func() {
-		timeout += 0.2 // so that it suffices to join a request on any machine
+		timeout += 0.25 // so that it suffices to join a request on any machine
 		payloads := s.payloads(slices.Repeat([]string{"hasty"}, 10)...)
 		var calls sync.WaitGroup
 		for _, payload := range payloads {

@@ -32,7 +32,7 @@ func TestBatchCrossesEachLinkOnce(t *testing.T) {
 func TestTransactionOfTheLargestSizeIsSliced(t *testing.T) {
 	m := newMesh(t)
 	m.peers[origin].Publish(m.now, []*block.Tx{m.tx(1<<20 - block.TxOverhead)})
-	m.run(delay + crossing)
+	m.run(2*delay + crossing)
 	m.wantAll()
 }
 

@@ -132,7 +132,7 @@ func TestLargePoolsReconcileQuicklyAfterOutage(t *testing.T) {
 		for range 120 {
 			txs = append(txs, w.tx(payload))
 		}
-		w.submit(1, txs...) // as one request, since the window does not grow without blocks
+		w.submit(1, txs...)          // as one request, since the window does not grow without blocks
 		time.Sleep(20 * time.Second) // until all other nodes have the transactions
 		w.restart(0, func(*node.Config) {})
 		w.waitFor(time.Minute, "the orderer has a neighbour", func() bool { return len(w.nodes[0].Neighbours()) > 0 })

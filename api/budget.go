@@ -238,7 +238,7 @@ func (b *requestBudget) retryAfter() string { return strconv.Itoa(int(math.Ceil(
 // The number of bytes that are allocated to encode a part of an answer. A test measures them. Most of this
 // memory is garbage when the answer is sent, but it counts until the garbage collector frees it.
 const (
-	readTxCost = 280     // for a transaction in a block from disk, besides its encoding
+	readTxCost = 344     // for a transaction in a block from disk, besides its encoding
 	idCost     = 200     // for an ID in hexadecimal, as a string and in JSON
 	txCost     = 1300    // for a transaction with its fields in hexadecimal, as strings and in JSON
 	memberCost = 4 << 10 // for a member, whose record and tags have at most 1 KiB each

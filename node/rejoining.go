@@ -18,9 +18,12 @@ func (w *catchupWatch) cannotVoteYet() error {
 		return nil
 	}
 
-	// Just after a start no neighbour is ahead, since there is none.
+	// Just after a start no neighbour is ahead, since there is none. A block from after the start shows that they are heard.
 	tip := w.ledger.Tip().Height
 	height, isKnown := w.chainHeight(time.Now(), tip)
+	hasNewBlock := w.ledger.Tip().TimeNano > w.started.UnixNano() && len(w.host.Neighbours()) > 0
+	isKnown = isKnown || hasNewBlock
+
 	progress.Confirmed = max(progress.Confirmed, height, tip)
 	canVote := isKnown && progress.IsAtTip(tip)
 	w.hasRejoined.Store(canVote)

@@ -177,7 +177,8 @@ func (c *Client) conclude(ctx context.Context, signed failover.Signed, v failove
 	return r, nil
 }
 
-// place waits until a block has a submitted transaction, and notes its place. It returns the result too if the peer had it at once.
+// place waits until a block has a submitted transaction, and records its height and index.
+// It also returns the application's result, if the peer's answer has it.
 func (c *Client) place(ctx context.Context, signed failover.Signed, v failover.Verdict, r *Receipt) (*apipb.TxResult, error) {
 	switch code := refusal.Code(v.GetCode()); {
 	case v.Height > 0:

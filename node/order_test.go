@@ -105,7 +105,7 @@ func (c *sequenceClient) wantOrder() {
 	}
 }
 
-// ways describes how the transactions of a node's clients have left it.
+// ways returns how many of its clients' transactions a node has sent directly, as slices, by routing and by gossip.
 func (w *testNetwork) ways(i int) string {
 	w.registries[i] = w.configs[i].Registry
 	series := w.series(i)

@@ -12,13 +12,14 @@ func (w *catchupWatch) cannotVoteYet() error {
 		return nil
 	}
 
-	// Once it has been at the tip, a short gap is usual.
+	// An orderer that has caught up stays ready while it lags by a few blocks, which is normal under load.
 	progress := w.driver.Progress()
 	if w.hasRejoined.Load() && !progress.Behind {
 		return nil
 	}
 
-	// Just after a start no neighbour is ahead, since there is none. A block from after the start shows that they are heard.
+	// Just after a start the node has no neighbours, and so seems to be at the tip. It first needs the other orderers'
+	// heights, or a block that they have signed since its start.
 	tip := w.ledger.Tip().Height
 	height, isKnown := w.chainHeight(time.Now(), tip)
 	hasNewBlock := w.ledger.Tip().TimeNano > w.started.UnixNano() && len(w.host.Neighbours()) > 0

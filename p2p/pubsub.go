@@ -105,6 +105,8 @@ func joinTopic(h *Host) (*topic, error) {
 		return nil, err
 	}
 	t.libp2pHost = libp2pHost
+
+	knownTopics := pubsub.NewAllowlistSubscriptionFilter(topicName(h), orderedTopicName(h))
 	t.pubsub, err = pubsub.NewGossipSub(ctx, libp2pHost,
 		pubsub.WithMessageSignaturePolicy(pubsub.StrictNoSign),
 		pubsub.WithNoAuthor(),
@@ -115,7 +117,7 @@ func joinTopic(h *Host) (*topic, error) {
 		pubsub.WithValidateWorkers(max(2, runtime.GOMAXPROCS(0))),
 		// An honest peer sends its subscriptions when its stream opens, and
 		// a few times again when its mesh changes.
-		pubsub.WithSubscriptionFilter(pubsub.WrapLimitSubscriptionFilter(pubsub.NewAllowlistSubscriptionFilter(topicName(h), orderedTopicName(h)), maxSubscriptions)),
+		pubsub.WithSubscriptionFilter(pubsub.WrapLimitSubscriptionFilter(knownTopics, maxSubscriptions)),
 		pubsub.WithPeerExchange(false), // topicHost.Connect refuses all dials
 		// Flood publishing would send each of this host's batches to all neighbours. Without flood
 		// publishing a batch needs a few more hops. Pool reconciliation delivers lost batches.

@@ -149,7 +149,10 @@ func txsKind(n protowire.Number, l block.Limits) kind {
 	case 2:
 		return kind{protobuf(decodeWant), []wire.FieldRule{fixed64(1), fixed64(2), bytesField(3, 8*MaxHashes)}}
 	case 3:
-		return kind{protobuf(decodeTxs), []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2), bytesField(3, 8*MaxRoutes), bytesField(4, PayloadBytes)}}
+		return kind{protobuf(decodeTxs), []wire.FieldRule{
+			bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2),
+			bytesField(3, 8*MaxRoutes), bytesField(4, PayloadBytes),
+		}}
 	case 4:
 		return kind{protobuf(decodeRoutes), []wire.FieldRule{bytesField(1, routeSize*MaxRoutes)}}
 	case 5:
@@ -160,7 +163,10 @@ func txsKind(n protowire.Number, l block.Limits) kind {
 	case 6:
 		return kind{protobuf(decodeSlice), []wire.FieldRule{fixed64(1), varint(2, maxSliceNumber), fixed64(3), bytesField(4, MaxSliceBytes), boolean(5)}}
 	case 7:
-		return kind{protobuf(decodeRelaying), []wire.FieldRule{boolean(1), boolean(2), boolean(3), varint(4, math.MaxInt32), varint(5, math.MaxInt32), boolean(6)}}
+		return kind{protobuf(decodeRelaying), []wire.FieldRule{
+			boolean(1), boolean(2), boolean(3),
+			varint(4, math.MaxInt32), varint(5, math.MaxInt32), boolean(6),
+		}}
 	}
 	return kind{}
 }

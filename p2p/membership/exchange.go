@@ -334,6 +334,7 @@ func (c *Core) mergeRecord(now time.Time, from block.PublicKey, r *Record) (newe
 		if m = c.addMember(now, from, r); m == nil {
 			return nil
 		}
+		c.tags.mergeEarly(now, r.Owner)
 	}
 	c.stats.RecordsNew++
 	switch {

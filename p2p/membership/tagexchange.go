@@ -29,6 +29,7 @@ type tagLink struct {
 	knowsTags      bool    // see EnableTags
 	tagUnits       float64 // counter of the cost of the messages sent to the neighbour
 	fruitlessWants float64 // counter of the sets requested from the neighbour, less the new ones received from it
+	earlySet       *TagSet // the neighbour's own set, if it has arrived before the neighbour's record
 }
 
 // sendTags sends a message, unless the neighbour does not understand it or the rate limit is reached.
@@ -90,6 +91,9 @@ func (t *tagExchange) receive(now time.Time, from block.PublicKey, x *neighbour,
 	var news *TagSet
 	hadNone := t.view.tagSets == 0
 	for _, s := range m.Sets {
+		if s.Owner == from && t.view.get(from) == nil {
+			x.earlySet = s
+		}
 		if t.merge(now, s) {
 			news, stored, x.fruitlessWants = s, stored+1, max(0, x.fruitlessWants-1)
 		}

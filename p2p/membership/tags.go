@@ -169,6 +169,15 @@ func (t *tagExchange) merge(now time.Time, s *TagSet) bool {
 	return true
 }
 
+// mergeEarly merges the set that a new member has sent before its record. An exchange would bring it only seconds later,
+// since a peer without any sets begins none.
+func (t *tagExchange) mergeEarly(now time.Time, owner block.PublicKey) {
+	if x := t.net.links[owner]; x != nil && x.earlySet != nil {
+		t.merge(now, x.earlySet)
+		x.earlySet = nil
+	}
+}
+
 // dropOutdated removes a member's tag set if it is from an earlier incarnation than the member's record.
 func (t *tagExchange) dropOutdated(m *member) {
 	s := m.tagSet()

@@ -251,3 +251,23 @@ func TestOneOfManySetsIsFoundCheaply(t *testing.T) {
 		t.Errorf("checksums %v and %v after an exchange of %d bytes, want equal ones and at most 2000", cores[0].tags.tagSums(1, 1), cores[1].tags.tagSums(1, 1), bytes)
 	}
 }
+
+// A neighbour sends its set as soon as it is connected, and so before its record.
+func TestTagsThatArriveBeforeTheRecordAreKept(t *testing.T) {
+	for seed := range uint64(10) {
+		s := acquainted(t, seed, 4, nil)
+		s.setTags(0, "role", "gateway")
+		s.spreads(0, 5*time.Second)
+
+		s.join()
+		newcomer := s.nodes[4].core
+		isNeighbour := func() bool {
+			m := newcomer.view.get(simKey(0))
+			return m != nil && m.linked
+		}
+		for begun := s.now; !isNeighbour() && s.now.Sub(begun) < time.Minute; {
+			s.run(time.Millisecond)
+		}
+		s.spreads(0, 100*time.Millisecond)
+	}
+}

@@ -258,7 +258,7 @@ func (l *link) handleControl(m wire.ControlMessage) bool {
 		}
 		h.post(probeReplyReceived{l, m})
 	case wire.Membership:
-		h.onMembership(l, m)
+		l.receiveMembership(m)
 	case wire.Goodbye:
 		m.Text = printable(m.Text)
 		h.onGoodbye(l, m)

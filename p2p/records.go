@@ -12,8 +12,7 @@ import (
 	"grapevine/p2p/membership"
 )
 
-// onMembership decodes and checks a membership message, and passes it to the loop. It runs in the goroutine that reads the
-// link's control lane.
+// onMembership decodes and checks a membership message, and passes it to the loop. It runs in one of the link's goroutines.
 func (h *Host) onMembership(l *link, raw []byte) {
 	if !h.table.isInUse(l) {
 		return

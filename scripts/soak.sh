@@ -34,6 +34,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --watch
        scripts/soak.sh --shaped
        scripts/soak.sh --state GB [MBIT]
+       scripts/soak.sh --endurance [D]
        scripts/soak.sh --companies
        scripts/soak.sh --deploy [PART…]
        scripts/soak.sh [-n PEERS] [--rate R] [--duration D] [--size B] [--kill]
@@ -127,6 +128,10 @@ Usage: scripts/soak.sh --long
   --state GB    instead of a testnet: four orderers take a snapshot of GB gigabytes under a light
                 load, and a fifth peer joins over a link of MBIT Mbit/s (default 200). What does
                 that cost in memory, time and leaders? It takes root, and five times GB in TMPDIR
+  --endurance D instead of a testnet: seven peers with links, an application and pruning run under
+                load for the time D (default 2h), with 40 restarts. Nothing may be lost or
+                reordered, and the resource use of two peers that keep running must level off.
+                That takes most of the first hour. It needs Linux
   --companies   instead of a testnet: three companies in network namespaces run a private chain
                 with TLS, tokens and writers, and a stranger must read and write nothing. It
                 takes root, curl, grpcurl, Prometheus, Chromium, OpenSSL and OpenSSH
@@ -342,6 +347,14 @@ state() {
 	CLITEST_PROGRAMS=$PWD/bin exec unshare --net bin/state.test -test.v -test.run '^TestSoakState$' -gigabytes "$1" -megabits "${2-200}"
 }
 
+endurance() {
+	(($# <= 1)) && [[ ${1-2h} =~ ^([1-9][0-9]*[hm])+$ ]] || die "--endurance $*: want hours or minutes, such as 2h or 90m"
+	[[ $(uname) == Linux ]] || die '--endurance needs Linux'
+	go build -o bin/ ./cmd/peer
+	go test -c -o bin/state.test ./cmd/internal/statetest # run directly, so that it gets signals and stops its peers
+	CLITEST_PROGRAMS=$PWD/bin exec bin/state.test -test.v -test.run '^TestSoakEndurance$' -endurance "${1-2h}"
+}
+
 watch() {
 	local code=0 play=(go test -count=1 -v -run '^TestArrivalsAreSeenEverywhere$' ./cmd/peer -watched-peers 20 -watched-rate 100 -watched-for 30s)
 	"${play[@]}" -watched-soon 1s || code=$?
@@ -402,6 +415,7 @@ while (($#)); do
 	--watch) alone "$@" && watch ;;
 	--shaped) alone "$@" && shaped ;;
 	--state) state "${@:2}" ;;
+	--endurance) endurance "${@:2}" ;;
 	--companies) alone "$@" && exec scripts/companies.sh ;;
 	--deploy) exec deploy/test.sh "${@:2}" ;;
 	--adversary) adversary "${@:2}" ;;

@@ -132,7 +132,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	if isFirst := a.First == 1; isFirst != (len(raw) == 0) || a.First == 0 {
-		return nil, fmt.Errorf("%w: it begins at height %d and has a snapshot of %d bytes", ErrDamaged, a.First, len(raw))
+		return nil, fmt.Errorf("%w: it begins at height %d and has a chain summary of %d bytes", ErrDamaged, a.First, len(raw))
 	}
 	if len(raw) > 0 {
 		if a.Before, err = chain.DecodeSnapshot(raw); err != nil {
@@ -184,7 +184,7 @@ func (a *Reader) Begin(genesis *chain.State) (*chain.State, error) {
 	}
 	s, err := genesis.Join(a.Before)
 	if err == nil && s.Tip.Height != a.First-1 {
-		err = fmt.Errorf("%w: its snapshot ends at height %d, and its first block has height %d", ErrDamaged, s.Tip.Height, a.First)
+		err = fmt.Errorf("%w: its chain summary ends at height %d, and its first block has height %d", ErrDamaged, s.Tip.Height, a.First)
 	}
 	return s, err
 }

@@ -203,7 +203,7 @@ func TestRefusedArchives(t *testing.T) {
 		t.Errorf("in another network the error is %v", err)
 	}
 	r.First = 4
-	if _, err := r.Begin(w.start); err == nil || !strings.Contains(err.Error(), "its snapshot ends at height 4") {
+	if _, err := r.Begin(w.start); err == nil || !strings.Contains(err.Error(), "its chain summary ends at height 4") {
 		t.Errorf("with a snapshot at another height the error is %v", err)
 	}
 	a, err := NewWriter(io.Discard, Header{Network: w.start.Rules().Network, First: 1})

@@ -38,7 +38,7 @@ func (s *Snapshot) Encode() []byte {
 // DecodeSnapshot decodes all of raw. The result refers to raw, which must not change afterwards. It is not verified.
 func DecodeSnapshot(raw []byte) (*Snapshot, error) {
 	if len(raw) == 0 || raw[0] != snapshotVersion {
-		return nil, fmt.Errorf("%w snapshot: this software reads version %d", block.ErrUnsupported, snapshotVersion)
+		return nil, fmt.Errorf("%w chain summary: this software reads version %d", block.ErrUnsupported, snapshotVersion)
 	}
 	rest := raw[1:]
 	take := func(n int) []byte {

@@ -42,7 +42,7 @@ func (v *chainView) catchupError() error {
 		return c.err
 	}
 	if first := v.firstAvailable.Load(); first > 0 {
-		return fmt.Errorf("no peer has the block at height %d any more, the oldest that the neighbours have is at height %d: connect a peer that keeps older blocks (bootstrap), or move this peer's ledger away (peer ledger reset) and start again, so that it begins at a snapshot; if a lagging peer sends it the old blocks again, stop that peer first, or lower keep",
+		return fmt.Errorf("no peer has the block at height %d any more, the oldest that the neighbours have is at height %d: connect a peer that keeps older blocks (bootstrap), or move this peer's ledger away (peer ledger reset) and start again, so that it begins at a chain summary; if a lagging peer sends it the old blocks again, stop that peer first, or lower keep",
 			v.cfg.Ledger.Tip().Height+1, first)
 	}
 	return nil

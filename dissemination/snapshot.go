@@ -121,12 +121,12 @@ func (p *snapshotPages) add(raw []byte, height uint64) (*snapshotPages, error) {
 	}
 	last := page.Last
 	if last.Height != height {
-		return nil, fmt.Errorf("%w: a snapshot at height %d, want %d", wire.ErrMalformed, last.Height, height)
+		return nil, fmt.Errorf("%w: a chain summary at height %d, want %d", wire.ErrMalformed, last.Height, height)
 	}
 	next := &snapshotPages{state: p.state, closing: append(p.closing[:len(p.closing):len(p.closing)], page.Closing...)}
 	for _, c := range page.Closing {
 		if next.state, err = next.state.Skip(c); err != nil {
-			return nil, fmt.Errorf("snapshot at height %d: %w", height, err)
+			return nil, fmt.Errorf("chain summary at height %d: %w", height, err)
 		}
 	}
 	isFull := len(raw) > catchup.MaxSnapshotPage // renewals may follow, which no header shows
@@ -135,7 +135,7 @@ func (p *snapshotPages) add(raw []byte, height uint64) (*snapshotPages, error) {
 		return next, nil
 	}
 	if next.state, err = next.state.Join(&chain.Snapshot{Roots: page.Roots, Last: last}); err != nil {
-		return nil, fmt.Errorf("snapshot at height %d: %w", height, err)
+		return nil, fmt.Errorf("chain summary at height %d: %w", height, err)
 	}
 	next.complete = &chain.Snapshot{Closing: next.closing, Roots: page.Roots, Last: last}
 	return next, nil
@@ -219,7 +219,7 @@ func (cm *committer) install(p *snapshotPages) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("installing the snapshot at height %d: %w", p.state.Tip.Height, err)
+		return fmt.Errorf("installing the chain summary at height %d: %w", p.state.Tip.Height, err)
 	}
 	tip := l.Tip()
 	cm.cfg.Pool.Committed(time.Now(), tip.Height, nil)

@@ -205,7 +205,7 @@ func TestInvalidSnapshots(t *testing.T) {
 		"a missing closing block": {"the rules at this height have number 0", func(s *chain.Snapshot, _ *ledger.Ledger) { s.Closing = s.Closing[1:] }},
 		"no closing blocks":       {"the rules at this height have number 0", func(s *chain.Snapshot, _ *ledger.Ledger) { s.Closing = nil }},
 		"no seal":                 {"has no seal", func(s *chain.Snapshot, _ *ledger.Ledger) { s.Last.Seal = nil }},
-		"another height": {"a snapshot at height 29, want 30", func(s *chain.Snapshot, source *ledger.Ledger) {
+		"another height": {"a chain summary at height 29, want 30", func(s *chain.Snapshot, source *ledger.Ledger) {
 			lower, _ := source.Snapshot(29)
 			*s = *lower
 		}},

@@ -140,7 +140,7 @@ func historyNodes(roots []block.ID, after *chain.State) []block.HistoryNode {
 	}
 	before, err := block.NewHistory(size, roots)
 	if err != nil {
-		panic(fmt.Sprintf("ledger: a verified snapshot has an invalid history: %v", err))
+		panic(fmt.Sprintf("ledger: a verified chain summary has an invalid history: %v", err))
 	}
 	_, completed := before.Append(after.Tip.ID)
 	return append(nodes, completed...)
@@ -192,7 +192,7 @@ func (l *Ledger) SetJoining(is bool) { l.isJoining.Store(is) }
 func (l *Ledger) MaxSkip() uint64 { return l.retained.Load() - 1 } // without Retain, the greatest number
 
 // ErrKeepsBlocks is matched if Install has changed nothing because MaySkipTo does not allow it.
-var ErrKeepsBlocks = errors.New("a snapshot needs an empty ledger")
+var ErrKeepsBlocks = errors.New("a chain summary needs an empty ledger")
 
 // Install makes a ledger continue the chain after the last block of a snapshot, if MaySkipTo allows it. It deletes all earlier blocks. After is
 // the state that chain.State.Join has returned for the snapshot. It must include the ledger's closing blocks, which the snapshot may omit.
@@ -205,17 +205,17 @@ func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
 	case l.db.isClosed():
 		return ErrClosed
 	case l.failed != nil:
-		return fmt.Errorf("installing a snapshot: %w: %w", ErrFailed, l.failed)
+		return fmt.Errorf("installing a chain summary: %w: %w", ErrFailed, l.failed)
 	case !l.MaySkipTo(after.Tip.Height, time.Now()):
 		return fmt.Errorf("ledger %s has blocks up to height %d, and keeps them: %w", l.db.name, tip.Height, ErrKeepsBlocks)
 	case after.Tip.ID != s.Last.Header.ID() || after.Tip.Height <= tip.Height:
-		return fmt.Errorf("installing a snapshot: its last block is %s, the state's is %s at height %d", s.Last.Header.ID(), after.Tip.ID, after.Tip.Height)
+		return fmt.Errorf("installing a chain summary: its last block is %s, the state's is %s at height %d", s.Last.Header.ID(), after.Tip.ID, after.Tip.Height)
 	case !after.Extends(l.State()):
-		return fmt.Errorf("installing a snapshot: it lacks closing blocks that ledger %s has", l.db.name)
+		return fmt.Errorf("installing a chain summary: it lacks closing blocks that ledger %s has", l.db.name)
 	}
 	s, err := l.withClosingBlocks(s, after)
 	if err != nil {
-		return fmt.Errorf("installing a snapshot: %w", err)
+		return fmt.Errorf("installing a chain summary: %w", err)
 	}
 	l.db.unindexed.Store(nil)
 	err = l.beginSpanAnew(s, after)
@@ -230,7 +230,7 @@ func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
 	}
 	if err != nil {
 		l.failed = err
-		return fmt.Errorf("installing a snapshot: %w: %w", ErrFailed, err)
+		return fmt.Errorf("installing a chain summary: %w: %w", ErrFailed, err)
 	}
 	l.setState(after)
 	return nil

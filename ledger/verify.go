@@ -177,7 +177,7 @@ func (v *verifier) join(target block.Tip) error {
 	l := v.ledger
 	first := min(l.Base(), target.Height) // if there are no blocks yet, the tip is the block before the first one
 	fault := func(err error) error {
-		return &Fault{first, "the chain up to this block", "a valid snapshot", err.Error()}
+		return &Fault{first, "the chain up to this block", "a valid chain summary", err.Error()}
 	}
 	l.db.state.Store(l.start.WithTip(target)) // allows to read all blocks
 	state, err := l.stateAt(target)

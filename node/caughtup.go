@@ -98,9 +98,9 @@ func (w *catchupWatch) notCaughtUp() error {
 	p := w.driver.Progress()
 	switch {
 	case p.Joining && p.Snapshot == 0:
-		return fmt.Errorf("this node catches up: it looks for a peer that sends a snapshot of the chain, whose height is %d", target)
+		return fmt.Errorf("this node catches up: it looks for a peer that sends a chain summary, and the chain has height %d", target)
 	case p.Joining:
-		return fmt.Errorf("this node catches up: it fetches the snapshot at height %d, and then the blocks up to height %d", p.Snapshot, target)
+		return fmt.Errorf("this node catches up: it fetches the chain summary at height %d, and then the blocks up to height %d", p.Snapshot, target)
 	}
 	text := fmt.Sprintf("this node catches up: it is at height %d of %d", tip, target)
 	if rate := w.start.Load().rate(now, tip); rate > 0 {

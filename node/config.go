@@ -131,8 +131,8 @@ type Config struct {
 	// transactions of block.KindPayload are the application's: it must skip all others.
 	//
 	// The two fields also decide which blocks a node with an empty ledger fetches. If OnBlock is set and OnBlockFrom is zero, the
-	// node fetches all blocks. If OnBlockFrom is greater, the chain may begin at a snapshot below that height, and the
-	// application has to get its state at that height by other means. Without OnBlock, the chain may begin at any snapshot, and the
+	// node fetches all blocks. If OnBlockFrom is greater, the chain may begin at a chain summary below that height, and the
+	// application has to get its state at that height by other means. Without OnBlock, the chain may begin at any chain summary, and the
 	// node then fetches older blocks up to the limit in Keep.
 	OnBlock     func(context.Context, *block.Block) error
 	OnBlockFrom uint64

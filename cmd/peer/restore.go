@@ -22,7 +22,7 @@ empty. After an interruption, run the command again. A config.toml that exists i
 If a part of the backup is missing or damaged, the command names it, and writes nothing.
 If it has a snapshot, the peer restores that into an empty application when it starts.
 
-With --in-place the home exists already: it is a disk snapshot or a copy by other tools, peer init
+With --in-place the home exists already: it is a disk image or a copy by other tools, peer init
 has made it from a key that was in use, or its orderer.lock or orderer.wal is damaged. The command
 marks it as restored, so that it does not sign from an old state. It renames the files that may
 mislead an orderer. Run it before the home's first start.

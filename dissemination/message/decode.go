@@ -397,7 +397,7 @@ func decodeGetRange(m *pb.GetRange, _ block.Limits) (Message, error) {
 		return nil, malformed("range from %d to %d", m.From, m.To)
 	}
 	if m.Snapshot && m.TxIds {
-		return nil, malformed("a request for both a snapshot and transaction IDs")
+		return nil, malformed("a request for both a chain summary and transaction IDs")
 	}
 	return &GetRange{RequestID: m.RequestId, From: m.From, Upto: m.To, MaxBytes: int(m.MaxBytes), Snapshot: m.Snapshot, TxIDs: m.TxIds}, nil
 }

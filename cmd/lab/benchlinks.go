@@ -20,6 +20,7 @@ import (
 	"grapevine/internal/lab/cometbft"
 	"grapevine/internal/lab/tunnet"
 	"grapevine/internal/p2p/link"
+	"grapevine/testnet/plot"
 	"grapevine/testnet/scenario"
 	"grapevine/testnet/throughput"
 )
@@ -60,6 +61,7 @@ type linkBenchmark struct {
 	loads     []string
 	bandwidth scenario.Rate
 	txSize    scenario.Bytes
+	picture   string
 }
 
 func benchLinksCommand(p *processRunner) *cobra.Command {
@@ -67,7 +69,7 @@ func benchLinksCommand(p *processRunner) *cobra.Command {
 		Use:   "links",
 		Short: "Measure real processes over delayed links, beside CometBFT",
 		Long:  benchLinksHelp,
-		Example: `  lab bench links -o json >curves.json
+		Example: `  lab bench links --plot curves.png -o json >curves.json
   lab bench links --protocol grapevine --loads 25% --queue 10ms
   lab bench links --protocol grapevine --loss 1% --transport tcp
   lab bench links --protocol cometbft --comet-set p2p.libp2p.enabled=true`,
@@ -102,6 +104,7 @@ func (b *linkBenchmark) addFlags() {
 	f.Var(cli.Count(&b.cfg.Origins, 0, tunnet.MaxHosts), "origins", "number of nodes to which clients submit, which are the last ones; 0: all")
 	f.Var(cli.Duration(&b.cfg.Duration), "duration", "how long each load is measured")
 	f.Var(cli.Duration(&b.cfg.Within), "within", "p99 latency up to which a load is carried")
+	f.Var(cli.Path(&b.picture), "plot", "file for a plot of latency against throughput: .svg or .png")
 
 	f.Var(cli.Text(&b.grapevine.Transport, "quic", "tcp"), "transport", "transport between Grapevine's peers: quic or tcp")
 	f.Var(cli.Path(&b.comet.Program), "comet-binary", "path of the cometbft program")
@@ -128,6 +131,12 @@ func (b *linkBenchmark) configure() error {
 		return fmt.Errorf("--duration %v: want at least 1s", cfg.Duration)
 	case b.txSize < throughput.MinSize || b.txSize > maxLinkTxSize:
 		return fmt.Errorf("--tx-size %v: want %d to %d bytes", b.txSize, throughput.MinSize, maxLinkTxSize)
+	}
+
+	if b.picture != "" {
+		if err := plot.CheckChart(b.picture); err != nil {
+			return fmt.Errorf("--plot: %w", err)
+		}
 	}
 
 	loads, err := sweep.ParseLoads(b.loads, defaultLinkLoads, b.bandwidth)
@@ -178,6 +187,12 @@ func (b *linkBenchmark) run(ctx context.Context) (err error) {
 	}
 	if err := errors.Join(err, context.Cause(ctx)); err != nil {
 		return err
+	}
+
+	if b.picture != "" {
+		if err := result.Chart().Write(b.picture); err != nil {
+			return err
+		}
 	}
 	return b.judge(result)
 }

@@ -26,7 +26,8 @@ func smallLinkBenchmark(t *testing.T, more ...string) []string {
 
 func TestBenchLinksCarriesBothTransports(t *testing.T) {
 	for _, transport := range []string{"quic", "tcp"} {
-		out := lab(t, smallLinkBenchmark(t, "--transport", transport, "--duration", "1s", "-o", "json")...).Want(t, cli.ExitOK).Out
+		picture := filepath.Join(t.TempDir(), "curves.svg")
+		out := lab(t, smallLinkBenchmark(t, "--transport", transport, "--duration", "1s", "--plot", picture, "-o", "json")...).Want(t, cli.ExitOK).Out
 		var result linkbench.Result
 		testkit.NoError(t, json.Unmarshal([]byte(out), &result))
 
@@ -37,6 +38,9 @@ func TestBenchLinksCarriesBothTransports(t *testing.T) {
 		usesOther := transport == "tcp" && p.TCP < 0.5 || transport == "quic" && p.TCP > 0.5
 		if usesOther {
 			t.Errorf("want %s: %s", transport, out)
+		}
+		if svg := string(testkit.Must(os.ReadFile(picture))); !strings.Contains(svg, "2 nodes as processes") {
+			t.Errorf("the plot does not describe the network: %s", svg)
 		}
 	}
 }
@@ -68,7 +72,7 @@ func countProcesses(text string) (count int) {
 }
 
 func TestBenchLinksSaysWhatItNeeds(t *testing.T) {
-	for _, flag := range []string{"--orderers=8", "--origins=8", "--loss=100%", "--queue=-1s", "--tx-size=1B", "--duration=1000h", "--loads=0%"} {
+	for _, flag := range []string{"--orderers=8", "--origins=8", "--loss=100%", "--queue=-1s", "--tx-size=1B", "--duration=1000h", "--loads=0%", "--plot=a.txt"} {
 		name, _, _ := strings.Cut(flag, "=")
 		lab(t, "bench", "links", flag).Want(t, cli.ExitUsage, name)
 	}

@@ -19,6 +19,7 @@ type LoadChart struct {
 	Title    string
 	LinkRate scenario.Rate // the end of the axis of throughput
 	Curves   []LoadCurve
+	OwnPeer  bool // show the latency at the peer that the client has used, and not at all peers
 }
 
 // LoadCurve is a protocol's line in a LoadChart.
@@ -38,10 +39,15 @@ func (c LoadChart) Write(file string) error {
 func (LoadChart) size() (w, h vg.Length) { return 720, 420 }
 
 func (c LoadChart) draw(to draw.Canvas) error {
+	until := "all peers have the transaction"
+	if c.OwnPeer {
+		until = "the client's node has committed the transaction"
+	}
+
 	// The title explains the vertical axis, since a label on a logarithmic axis makes package plot shrink the chart.
-	p := newPlot("Time from the request until all peers have the transaction\n" + c.Title)
+	p := newPlot("Time from the request until " + until + "\n" + c.Title)
 	for i, curve := range c.Curves {
-		if err := curve.addTo(p, hues[i%len(hues)]); err != nil {
+		if err := curve.addTo(p, hues[i%len(hues)], c.OwnPeer); err != nil {
 			return err
 		}
 	}
@@ -73,13 +79,17 @@ func p50Style(c color.Color) draw.LineStyle {
 }
 
 // addTo adds the curve's lines to a plot. It omits runs without a latency.
-func (c LoadCurve) addTo(p *plot.Plot, hue color.Color) error {
+func (c LoadCurve) addTo(p *plot.Plot, hue color.Color, ownPeer bool) error {
 	var p50, p99 plotter.XYs
 	for _, run := range c.Runs {
-		if run.AllP50 > 0 {
+		median, tail := run.AllP50, run.AllP99
+		if ownPeer {
+			median, tail = run.OwnP50, run.OwnP99
+		}
+		if median > 0 && tail > 0 {
 			megabits := float64(run.CommittedBits) / 1e6
-			p50 = append(p50, plotter.XY{X: megabits, Y: float64(run.AllP50) / 1000})
-			p99 = append(p99, plotter.XY{X: megabits, Y: float64(run.AllP99) / 1000})
+			p50 = append(p50, plotter.XY{X: megabits, Y: float64(median) / 1000})
+			p99 = append(p99, plotter.XY{X: megabits, Y: float64(tail) / 1000})
 		}
 	}
 

@@ -43,6 +43,7 @@ func updatePages(files []string, runs []result) error {
 
 // withTables returns a document with the tables of the given results.
 func withTables(page string, runs []result) (_ string, err error) {
+	runs = slices.DeleteFunc(slices.Clone(runs), func(r result) bool { return r.Unlisted })
 	page = generated.ReplaceAllStringFunc(page, func(old string) string {
 		name := generated.FindStringSubmatch(old)[1]
 		write := pageTables[name]

@@ -47,6 +47,8 @@ type run struct {
 	// Transactions says that the run has users' transactions, and Headline that the README shows it.
 	Transactions bool `json:"transactions,omitempty"`
 	Headline     bool `json:"headline,omitempty"`
+	// Unlisted says that no document shows the run. Only such a run may keep the results of an earlier release.
+	Unlisted bool `json:"unlisted,omitempty"`
 }
 
 // result is a run with its results.

@@ -14,7 +14,7 @@ import (
 )
 
 // errStalled is the cause of a link's end that a stallDetector has decided.
-var errStalled = errors.New("the connection makes no progress although the peer is reachable: has the path's MTU fallen?")
+var errStalled = errors.New("the connection makes no progress although the peer is reachable: it has restarted, or the path's MTU has fallen")
 
 // watchForStalls drives a stallDetector until the link ends.
 func (l *link) watchForStalls(ctx context.Context, c *quic.Conn) {

@@ -192,7 +192,7 @@ func findScenario(name string, change func(*scenario.Scenario)) (scenario.Scenar
 
 	mayLackDown := s.Link.Up > s.Link.Down && s.Link.Down == scenario.Defaults().Link.Down
 	if mayLackDown {
-		fmt.Fprintf(os.Stderr, "note: link.up is %v, but link.down has its default of %v: set both for a symmetric link\n", s.Link.Up, s.Link.Down)
+		fmt.Fprintf(os.Stderr, "note: link.up is %v, but link.down is %v, as by default: set both for a symmetric link\n", s.Link.Up, s.Link.Down)
 	}
 	return s, nil
 }

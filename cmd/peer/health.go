@@ -55,13 +55,13 @@ an HTTP client. The exit code is 0 if the check passes, and otherwise 1, as Dock
 		case err != nil:
 			return errors.New(err.Error()) // without its cause, which has an exit code of its own
 		case reason != "" && *wantReady:
-			return fmt.Errorf("not ready: %s", reason)
+			return fmt.Errorf("not ready: %s", cli.EscapeLine(reason))
 		}
 		return out.Print(cmd, healthResult{Ready: reason == "", Reason: reason}, func(w io.Writer) {
 			if reason == "" {
 				fmt.Fprintln(w, "ready")
 			} else {
-				fmt.Fprintln(w, "running, but not ready: "+reason)
+				fmt.Fprintln(w, "running, but not ready: "+cli.EscapeLine(reason))
 			}
 		})
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -13,6 +14,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/internal/client/apicall"
 	"grapevine/internal/client/failover"
+	"grapevine/internal/text/errkind"
 )
 
 // peerList has the flags of a command that fails over between several nodes.
@@ -116,4 +118,14 @@ func keepTrying(cmd *cobra.Command, peers *failover.Peers, patience time.Duratio
 	peers.KeepTrying(patience, func(cause error) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: retrying for up to %s: %s\n", cli.FormatDuration(patience), cli.Escape(cause.Error()))
 	})
+}
+
+// markOutage gives a time-out the exit code of an unreachable node if no node could be reached until then.
+func markOutage(peers *failover.Peers, err error) error {
+	failure, _ := errors.AsType[failover.Failure](err)
+	isOutage := len(failure) == peers.Count() && cli.ExitCode(failure) == cli.ExitUnreachable
+	if isOutage && cli.ExitCode(err) == cli.ExitTimeout {
+		return errkind.Unreachablef("%v", err) // without its cause, which has an exit code of its own
+	}
+	return err
 }

@@ -59,7 +59,7 @@ func TestWaitingPipeReportsALostPeerAsUnreachable(t *testing.T) {
 
 func TestPipeNeedsNoPeerAfterItsLastVerdict(t *testing.T) {
 	testkit.Slow(t)
-	r := pipeOneLine(t, &vanishingNode{}, "--timeout", "2s")
+	r := pipeOneLine(t, &vanishingNode{})
 	r.Want(t, cli.ExitOK)
 	if strings.Contains(r.Err, "retrying") {
 		t.Errorf("the command has waited for the peer: %s", r.Err)

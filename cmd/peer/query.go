@@ -59,7 +59,7 @@ height of its block as --min-height.`,
 		defer client.Close()
 		res, err := client.Query(cmd.Context(), req)
 		if code := connect.CodeOf(err); connect.IsWireError(err) && (code == connect.CodeUnavailable || code == connect.CodeAborted || code == connect.CodeFailedPrecondition) {
-			return cli.Refused(err)
+			return cli.Refused(errors.New(cli.EscapeLine(err.Error()))) // it may quote the application
 		}
 		if err != nil {
 			return err

@@ -1,6 +1,10 @@
 package main
 
-import "strings"
+import (
+	"strings"
+
+	"grapevine/cmd/internal/cli"
+)
 
 // maxCellWidth is the width of a table's second column that fits into 100 columns.
 const maxCellWidth = 84
@@ -9,7 +13,7 @@ const maxCellWidth = 84
 // semicolons. Each of these parts begins a line, and a long one continues with an indent.
 func shortLines(text string) string {
 	var lines []string
-	for part := range strings.SplitSeq(text, "; ") {
+	for part := range strings.SplitSeq(cli.EscapeLine(text), "; ") {
 		words := strings.Split(part, " ")
 		line := words[0]
 		for _, word := range words[1:] {

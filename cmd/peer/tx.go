@@ -176,10 +176,13 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 	if tally.streams {
 		signal.Ignore(syscall.SIGPIPE) // the rejects must be written even if the output's reader has exited
 		keepTrying(cmd, peers, *s.timeout)
+		if peers.Count() == 1 {
+			peers.Slack = max(*s.timeout, 0) // a node holds requests for a slow application, and there is no other to try
+		}
 	}
 	err = in.each("sent", func(lines []traffic.Line) error {
 		res, err := s.deliver(cmd, peers, key, lines)
-		return errors.Join(err, tally.add(res, lines))
+		return errors.Join(markOutage(peers, err), tally.add(res, lines))
 	})
 	rest, err := in.rest(s.rejects, err)
 	return tally.finish(s.rejects, rest, err)
@@ -206,9 +209,7 @@ func (s submission) deliver(cmd *cobra.Command, peers *failover.Peers, key sig.K
 	if err != nil {
 		return res, err
 	}
-	if later, err := peers.Status(ctx); err == nil {
-		res.Note = later.Note
-	}
+	res.Note = peers.Note(ctx)
 	if !*s.wait {
 		return res, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -124,7 +125,7 @@ func (t *submitTally) printTotal() error {
 			fmt.Fprint(w, txsOpening)
 		}
 		counts, _ := json.Marshal(t.total)
-		fmt.Fprintf(w, "],%s\n", bytes.TrimPrefix(counts, []byte("{")))
+		fmt.Fprintf(w, "],%s\n", cli.Escape(strings.TrimPrefix(string(counts), "{")))
 		return w.Flush()
 	}
 

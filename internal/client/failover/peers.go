@@ -43,7 +43,7 @@ type Config struct {
 
 // Peers is a client of several peers. It is safe for concurrent use.
 type Peers struct {
-	// Slack is added to the time that a peer has for an answer, in tests that must not depend on the machine's speed. Set it before the first call.
+	// Slack is added to the time that a peer has for an answer. No operation may be in progress while it is set.
 	Slack time.Duration
 
 	nodes    []*apicall.Node
@@ -128,6 +128,23 @@ func (p *Peers) Status(ctx context.Context) (status *apipb.GetStatusResponse, er
 	})
 	return status, err
 }
+
+// Note returns what delays transactions at the peer in use. It asks once, and returns "" without an answer.
+func (p *Peers) Note(ctx context.Context) (note string) {
+	t := p.newTour()
+	if t.begin(ctx) != nil {
+		return ""
+	}
+	_ = t.attempt(ctx, 0, func(ctx context.Context, _ *apicall.Node) error {
+		status, err := p.status(ctx, t.at)
+		note = status.GetNote()
+		return err
+	})
+	return note
+}
+
+// Count returns the number of peers.
+func (p *Peers) Count() int { return len(p.nodes) }
 
 // Height returns the highest height that a peer has reported so far.
 func (p *Peers) Height() uint64 {

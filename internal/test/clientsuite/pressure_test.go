@@ -1,0 +1,150 @@
+package clientsuite
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"grapevine/app"
+	"grapevine/block"
+	"grapevine/block/sig"
+	"grapevine/internal/test/testkit"
+	"grapevine/node"
+)
+
+// connectToMember starts a member of the first network, and makes it the client's only peer. The patience is in seconds.
+func (s *submitter) connectToMember(cfg node.Config, patience float64) *peer {
+	cfg.Key, cfg.Genesis, cfg.Bootstrap = sig.Generate(), s.world.plain.cfg.Genesis, s.world.plain.Addrs()
+	p := launch(s.T, cfg)
+	testkit.Wait(s.T, "the member is ready", func() bool { return p.Ready() == nil && p.Tip() == s.world.plain.Tip() })
+
+	options := testkit.Must(json.Marshal(map[string]any{"key": s.world.path("client.key"), "patience": patience}))
+	s.call(request{Call: "new", Peers: []string{p.APIAddr()}, Options: options, Slack: hang.Seconds()})
+	s.Cleanup(func() { s.driver(context.Background(), request{Client: s.Name(), Call: "close"}) })
+	return p
+}
+
+// fullPool has room for the small last payload, but not for the large one before it. The member has no application.
+func (s *submitter) fullPool() {
+	s.connectToMember(node.Config{PoolMaxBytes: 100_000}, hang.Seconds())
+	large := strings.Repeat("x", 60_000)
+	got := s.call(request{Call: "submit-all", Payloads: s.payloads(large, large, "small")})
+
+	var heights []uint64
+	for _, r := range got.Each {
+		heights = append(heights, r.Height)
+	}
+	if len(heights) != 3 || heights[0] == 0 || !slices.IsSorted(heights) {
+		s.Errorf("got %s %s with the heights %v, want three in order", got.Outcome, got.Error, heights)
+	}
+}
+
+// fullSender lets a block make room for the sender while the member works through a request.
+func (s *submitter) fullSender() {
+	var member atomic.Pointer[peer]
+	before := s.world.plain.Tip().Height
+	check := func(t *block.Tx) error {
+		if p := member.Load(); p != nil && bytes.HasSuffix(t.Payload, []byte("=last")) {
+			p.Query(patient(s.T), app.Query{}, before+1) // it waits for the block
+		}
+		return nil
+	}
+	cfg := node.Config{App: &register{values: map[string][]byte{}}, PoolMaxPerSender: 200, CheckTx: check}
+	member.Store(s.connectToMember(cfg, hang.Seconds()))
+
+	values := append(make([]string, 299), "last")
+	s.submitAll(values, slices.Repeat([]string{"ok"}, len(values))...)
+}
+
+// fragileRegister panics when it checks the value "fatal".
+type fragileRegister struct {
+	register
+	isMet atomic.Bool // that value has come together with another one
+}
+
+func (r *fragileRegister) Check(_ context.Context, txs []*block.Tx) ([]app.Result, error) {
+	if hasValues(txs, "fatal") {
+		r.isMet.CompareAndSwap(false, hasValues(txs, "sound"))
+		panic("a payload that the application cannot parse")
+	}
+	return nil, nil
+}
+
+func (s *submitter) fatalNeighbour() {
+	fragile := &fragileRegister{register: register{values: map[string][]byte{}}}
+	s.connectToMember(node.Config{App: fragile}, 5)
+
+	values := slices.Repeat([]string{"sound"}, 100)
+	for i := 5; i < len(values); i += 20 {
+		values[i] = "fatal"
+	}
+	s.untilShared(&fragile.isMet, func() {
+		failures := make(chan string, len(values))
+		var calls sync.WaitGroup
+		for i, payload := range s.payloads(values...) {
+			calls.Go(func() {
+				if got := s.call(request{Call: "submit", Payload: payload}); values[i] == "sound" && got.Outcome != "ok" {
+					failures <- fmt.Sprintf("%s %.250s", got.Outcome, got.Error)
+				}
+			})
+		}
+		calls.Wait()
+		if count := len(failures); count > 0 {
+			s.Errorf("%d sound payloads have failed, the first with: %s", count, <-failures)
+		}
+	})
+}
+
+// countingRegister accepts each payload once, as an ABCI application with sequence numbers does.
+type countingRegister struct {
+	register
+	seen sync.Map
+}
+
+func (*countingRegister) CheckState() uint64 { return 1 }
+
+func (*countingRegister) Recheck(context.Context, []*block.Tx) ([]app.Result, error) { return nil, nil }
+
+func (r *countingRegister) Check(_ context.Context, txs []*block.Tx) ([]app.Result, error) {
+	results := make([]app.Result, len(txs))
+	for i, t := range txs {
+		if _, isUsed := r.seen.LoadOrStore(string(t.Payload), true); isUsed {
+			results[i] = app.Result{Code: 32, Log: "the sequence number is used up"}
+		}
+	}
+	return results, nil
+}
+
+// sameTransaction commits each of some transactions in two concurrent calls.
+func (s *submitter) sameTransaction() {
+	p := s.connectToMember(node.Config{App: &countingRegister{register: register{values: map[string][]byte{}}}}, hang.Seconds())
+
+	var calls sync.WaitGroup
+	for _, payload := range s.payloads(make([]string, 20)...) {
+		tx := p.NewTx(s.world.key, []byte(payload))
+		for range 2 {
+			calls.Go(func() { s.check(payload, s.call(request{Call: "commit", Tx: tx.Bytes()}), "ok") })
+		}
+	}
+	calls.Wait()
+}
+
+func TestLargeRequestsThatAPeerTakesInPart(t *testing.T) {
+	w := newWorld(t)
+	for language, d := range startDrivers(t) {
+		for name, play := range map[string]func(*submitter){
+			"a list keeps its order at a full pool":        (*submitter).fullPool,
+			"a list keeps its order at the sender's limit": (*submitter).fullSender,
+			"a failed check fails only its own call":       (*submitter).fatalNeighbour,
+			"two calls commit one transaction":             (*submitter).sameTransaction,
+		} {
+			t.Run(language+"/"+name, func(t *testing.T) { play(&submitter{T: t, world: w, driver: d}) })
+		}
+	}
+}

@@ -280,12 +280,13 @@ func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict, early
 
 	var pending []pendingVerdict
 	var fresh []*entry // the entries without a journal write
+	full := fullSenders{}
 	for i, t := range txs {
 		if verdicts[i].Status != undecided {
 			continue
 		}
 
-		e, verdict := p.addSubmitted(now, t)
+		e, verdict := p.addSubmitted(now, t, full)
 		verdicts[i] = verdict
 		if e == nil || e.local {
 			continue // refused, recently committed, or already acknowledged
@@ -315,7 +316,7 @@ func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict, early
 
 // addSubmitted finds or adds the entry of a client's transaction. A new entry is not available yet. The entry is nil
 // if the transaction is refused or committed. The caller must hold mu.
-func (p *Pool) addSubmitted(now time.Time, t *block.Tx) (*entry, Verdict) {
+func (p *Pool) addSubmitted(now time.Time, t *block.Tx, full fullSenders) (*entry, Verdict) {
 	const clients = "" // the name of their source
 
 	if e := p.table.entries[t.ID()]; e != nil {
@@ -328,7 +329,7 @@ func (p *Pool) addSubmitted(now time.Time, t *block.Tx) (*entry, Verdict) {
 	if p.recent.has(t.ID()) {
 		return nil, Verdict{Status: Committed}
 	}
-	if err := p.table.admit(t, clients); err != nil {
+	if err := p.admitInOrder(t, full); err != nil {
 		return nil, refused(err)
 	}
 

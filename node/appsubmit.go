@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"grapevine/app"
@@ -32,6 +34,8 @@ type appSubmission struct {
 	// overload is the first refusal for lack of capacity, or nil. All later pieces get it too, so that they do not
 	// overtake the refused transaction.
 	overload *mempool.Verdict
+	// fullSenders has the senders that have met their limit in an earlier piece, for the same reason.
+	fullSenders map[block.PublicKey]bool
 }
 
 // submit is dissemination.Intake.Submit with the application's check. Each piece is admitted, checked and pooled before the next. So a
@@ -45,6 +49,7 @@ func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, 
 	}
 
 	s := &appSubmission{node: n, intake: *n.intake, accepted: map[*block.Tx]bool{}, room: maxRefusalBytes}
+	s.fullSenders = map[block.PublicKey]bool{}
 	s.intake.CheckBatch = s.check
 	if n.app == nil {
 		s.intake.CheckBatch = s.checkLoad
@@ -82,7 +87,20 @@ func (s *appSubmission) submitPiece(ctx context.Context, p piece) ([]mempool.Ver
 	if i := slices.IndexFunc(verdicts, isOverload); i >= 0 {
 		s.overload = new(verdicts[i])
 	}
+	for i, v := range verdicts {
+		if errors.Is(v.Err, mempool.ErrSenderFull) {
+			s.fullSenders[p.txs[i].Sender] = true
+		}
+	}
 	return verdicts, err
+}
+
+// checkSender refuses a new payload whose sender is in fullSenders. A block may have made room since.
+func (s *appSubmission) checkSender(t *block.Tx) error {
+	if !s.fullSenders[t.Sender] || s.node.pool.Has(t.ID()) || s.node.isCommitted(t) {
+		return nil
+	}
+	return fmt.Errorf("transaction %s: %w: an earlier one of this request was refused; try again after the next blocks", t.ID().Short(), mempool.ErrSenderFull)
 }
 
 // submitPayloads submits a piece within the orderers' allowance and the client's share.
@@ -122,10 +140,15 @@ func (s *appSubmission) refuse(p piece) []mempool.Verdict {
 // overloaded.
 func (s *appSubmission) checkLoad(_ context.Context, payloads []*block.Tx) []error {
 	s.release()
-	if !s.node.pressure.load().isOverloaded {
-		return nil
+	if s.node.pressure.load().isOverloaded {
+		return slices.Repeat([]error{errAppsOverloaded}, len(payloads))
 	}
-	return slices.Repeat([]error{errAppsOverloaded}, len(payloads))
+
+	errs := make([]error, len(payloads))
+	for i, t := range payloads {
+		errs[i] = s.checkSender(t)
+	}
+	return errs
 }
 
 // piece is a part of a request. It has either only payloads, or none.
@@ -176,8 +199,15 @@ func (s *appSubmission) check(ctx context.Context, all []*block.Tx) []error {
 
 	errs := n.pool.Admits(all)
 	var txs []*block.Tx
-	var indexes []int // in all
+	var indexes []int                             // in all
+	firstCopy := make(map[block.ID]int, len(all)) // a shared request may have a transaction twice
 	for i, t := range all {
+		if _, isRepeated := firstCopy[t.ID()]; isRepeated {
+			continue
+		}
+		firstCopy[t.ID()] = i
+
+		errs[i] = cmp.Or(errs[i], s.checkSender(t))
 		_, isResubmitted, _ := n.pool.Arrived(t.ID()) // a client of this node has submitted it before
 		if errs[i] == nil && !isResubmitted && !n.isCommitted(t) {
 			txs = append(txs, t)
@@ -199,6 +229,10 @@ func (s *appSubmission) check(ctx context.Context, all []*block.Tx) []error {
 		default:
 			s.accepted[txs[k]] = true
 		}
+	}
+
+	for i, t := range all {
+		errs[i] = errs[firstCopy[t.ID()]]
 	}
 	return errs
 }

@@ -39,7 +39,8 @@ export class Sharing {
     const isLone = this.#running === 0 && !this.#gathering;
     if (!isLone && call.tx.length <= maxSharedBytes / 2) {
       try {
-        return await this.#share(call, signal);
+        const shared = await this.#share(call, signal);
+        if (shared.code !== "app_unavailable") return shared; // the application may have failed on another call's payload
       } catch (error) {
         const mayPassAlone = error instanceof PeerError && error.final; // a proxy may refuse the size, or another call's payload
         if (!mayPassAlone) throw error;

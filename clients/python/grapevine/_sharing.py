@@ -81,11 +81,11 @@ class Sharing:
         """Returns the peer's verdict."""
         if request := self._join(submission, deadline):
             self._await(request, submission, deadline)
-            if not request.error:
+            # A proxy may have refused the request for its size. It or the application may also have failed on another call's payload.
+            if not request.error and request.verdicts[submission]["code"] != "app_unavailable":
                 return request.verdicts[submission]
-            # A proxy may have refused the request for its size, or for another call's payload.
             may_pass_alone = isinstance(request.error, PeerError) and request.error.final
-            if not may_pass_alone:
+            if request.error and not may_pass_alone:
                 raise copy.copy(request.error)  # each call adds its own ID and traceback
         return self._counted([submission], deadline)[0]
 

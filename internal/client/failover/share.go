@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/text/refusal"
 )
 
 const (
@@ -60,11 +61,13 @@ func (s *sharing) submit(ctx context.Context, wait time.Duration, tx *block.Tx) 
 	case <-ctx.Done():
 		return s.leave(request, call, context.Cause(ctx))
 	}
-	if !isFinal(got.err) {
+
+	// A proxy may have refused the request for its size. It or the application may also have failed on another call's payload.
+	hasAppFailed := len(got.verdicts) == 1 && got.verdicts[0].GetCode() == string(refusal.AppUnavailable)
+	if !isFinal(got.err) && !hasAppFailed {
 		return got
 	}
 
-	// A proxy may have refused the request for its size, or for another call's payload.
 	alone := s.send(ctx, wait, []*block.Tx{tx})
 	alone.inDoubt = alone.inDoubt || got.inDoubt
 	return alone

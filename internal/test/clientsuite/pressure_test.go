@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -62,42 +61,32 @@ func (s *submitter) fullSender() {
 	s.submitAll(values, slices.Repeat([]string{"ok"}, len(values))...)
 }
 
-// fragileRegister panics when it checks the value "fatal".
+// fragileRegister panics when it checks several transactions together. It stands for an application in which each shared request has
+// a fatal payload, and lets all calls end without a time limit.
 type fragileRegister struct {
 	register
-	isMet atomic.Bool // that value has come together with another one
+	hasPanicked atomic.Bool
 }
 
 func (r *fragileRegister) Check(_ context.Context, txs []*block.Tx) ([]app.Result, error) {
-	if hasValues(txs, "fatal") {
-		r.isMet.CompareAndSwap(false, hasValues(txs, "sound"))
+	if len(txs) > 1 {
+		r.hasPanicked.Store(true)
 		panic("a payload that the application cannot parse")
 	}
 	return nil, nil
 }
 
+// fatalNeighbour gives the client no patience for a second round.
 func (s *submitter) fatalNeighbour() {
 	fragile := &fragileRegister{register: register{values: map[string][]byte{}}}
-	s.connectToMember(node.Config{App: fragile}, 5)
+	s.connectToMember(node.Config{App: fragile}, 1e-6)
 
-	values := slices.Repeat([]string{"sound"}, 100)
-	for i := 5; i < len(values); i += 20 {
-		values[i] = "fatal"
-	}
-	s.untilShared(&fragile.isMet, func() {
-		failures := make(chan string, len(values))
+	s.untilShared(&fragile.hasPanicked, func() {
 		var calls sync.WaitGroup
-		for i, payload := range s.payloads(values...) {
-			calls.Go(func() {
-				if got := s.call(request{Call: "submit", Payload: payload}); values[i] == "sound" && got.Outcome != "ok" {
-					failures <- fmt.Sprintf("%s %.250s", got.Outcome, got.Error)
-				}
-			})
+		for _, payload := range s.payloads(make([]string, 20)...) {
+			calls.Go(func() { s.check(payload, s.call(request{Call: "submit", Payload: payload}), "ok") })
 		}
 		calls.Wait()
-		if count := len(failures); count > 0 {
-			s.Errorf("%d sound payloads have failed, the first with: %s", count, <-failures)
-		}
 	})
 }
 

@@ -133,6 +133,9 @@ func verdictView(t *block.Tx, v mempool.Verdict) *apipb.TxVerdict {
 	out.Reason = strings.ToValidUTF8(v.Err.Error(), "?")
 	out.Code = string(code)
 	out.Retry = code.Retry()
+	if errors.Is(v.Err, refusal.ErrInDoubt) {
+		out.InDoubt = new(true)
+	}
 
 	if height, ok := errors.AsType[refusal.UnknownBelow](v.Err); ok {
 		out.KnownFrom = uint64(height)

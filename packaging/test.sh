@@ -88,7 +88,7 @@ inside() { # runs a command in the container
 }
 for ((i = 0; ; i++)); do
 	kill -0 "$container" 2>/dev/null || fail "systemd does not boot in a container here: $(cat "$work/console")"
-	[[ $(inside systemctl is-system-running 2>/dev/null) != @(running|degraded) ]] || break
+	case $(inside systemctl is-system-running 2>/dev/null) in running | degraded) break ;; esac
 	((i < 240)) || fail "systemd is not up in a container after two minutes: $(cat "$work/console")"
 	sleep 0.5
 done

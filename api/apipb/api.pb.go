@@ -138,16 +138,17 @@ func (x *SubmitTxsResponse) GetNote() string {
 // TxVerdict says what became of a submitted transaction.
 type TxVerdict struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                 // empty when the bytes are no transaction
-	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`                         // accepted, duplicate (it is in the pool already), committed (it is in the chain) or refused
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                         // why it was refused, for people
-	Code          string                 `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`                             // why it was refused, for programs: docs/clients.md lists the codes; empty in earlier releases; with wait also not_writer if it was accepted and then dropped
-	Retry         bool                   `protobuf:"varint,5,opt,name=retry,proto3" json:"retry,omitempty"`                          // it was refused, and this node may accept the same bytes a little later
-	KnownFrom     uint64                 `protobuf:"varint,6,opt,name=known_from,json=knownFrom,proto3" json:"known_from,omitempty"` // with the code undetermined: no block from this height on has it; else 0
-	Height        uint64                 `protobuf:"varint,7,opt,name=height,proto3" json:"height,omitempty"`                        // with wait: of its block, when committed
-	Index         uint32                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"`                          // with wait: in its block, when committed
-	Result        *TxResult              `protobuf:"bytes,9,opt,name=result,proto3" json:"result,omitempty"`                         // with wait: of its execution; or of the application's check, if that has refused it
-	Execution     string                 `protobuf:"bytes,10,opt,name=execution,proto3" json:"execution,omitempty"`                  // with wait: as in GetTxResponse
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                  // empty when the bytes are no transaction
+	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`                          // accepted, duplicate (it is in the pool already), committed (it is in the chain) or refused
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                          // why it was refused, for people
+	Code          string                 `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`                              // why it was refused, for programs: docs/clients.md lists the codes; empty in earlier releases; with wait also not_writer if it was accepted and then dropped
+	Retry         bool                   `protobuf:"varint,5,opt,name=retry,proto3" json:"retry,omitempty"`                           // it was refused, and this node may accept the same bytes a little later
+	KnownFrom     uint64                 `protobuf:"varint,6,opt,name=known_from,json=knownFrom,proto3" json:"known_from,omitempty"`  // with the code undetermined: no block from this height on has it; else 0
+	Height        uint64                 `protobuf:"varint,7,opt,name=height,proto3" json:"height,omitempty"`                         // with wait: of its block, when committed
+	Index         uint32                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"`                           // with wait: in its block, when committed
+	Result        *TxResult              `protobuf:"bytes,9,opt,name=result,proto3" json:"result,omitempty"`                          // with wait: of its execution; or of the application's check, if that has refused it
+	Execution     string                 `protobuf:"bytes,10,opt,name=execution,proto3" json:"execution,omitempty"`                   // with wait: as in GetTxResponse
+	InDoubt       *bool                  `protobuf:"varint,11,opt,name=in_doubt,json=inDoubt,proto3,oneof" json:"in_doubt,omitempty"` // it was refused, but the application still checks it, and it may yet be committed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -250,6 +251,13 @@ func (x *TxVerdict) GetExecution() string {
 		return x.Execution
 	}
 	return ""
+}
+
+func (x *TxVerdict) GetInDoubt() bool {
+	if x != nil && x.InDoubt != nil {
+		return *x.InDoubt
+	}
+	return false
 }
 
 type GetTxRequest struct {
@@ -5751,7 +5759,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x05_wait\"\\\n" +
 	"\x11SubmitTxsResponse\x123\n" +
 	"\bverdicts\x18\x01 \x03(\v2\x17.grapevine.v1.TxVerdictR\bverdicts\x12\x12\n" +
-	"\x04note\x18\x02 \x01(\tR\x04note\"\x90\x02\n" +
+	"\x04note\x18\x02 \x01(\tR\x04note\"\xbd\x02\n" +
 	"\tTxVerdict\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
@@ -5764,7 +5772,9 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x05index\x18\b \x01(\rR\x05index\x12.\n" +
 	"\x06result\x18\t \x01(\v2\x16.grapevine.v1.TxResultR\x06result\x12\x1c\n" +
 	"\texecution\x18\n" +
-	" \x01(\tR\texecution\"@\n" +
+	" \x01(\tR\texecution\x12\x1e\n" +
+	"\bin_doubt\x18\v \x01(\bH\x00R\ainDoubt\x88\x01\x01B\v\n" +
+	"\t_in_doubt\"@\n" +
 	"\fGetTxRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\x04wait\x18\x02 \x01(\x03H\x00R\x04wait\x88\x01\x01B\a\n" +
@@ -6491,6 +6501,7 @@ func file_api_apipb_api_proto_init() {
 		return
 	}
 	file_api_apipb_api_proto_msgTypes[0].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[2].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[3].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[6].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[11].OneofWrappers = []any{}

@@ -144,8 +144,8 @@ export async function sendCommits(peer, commits, signal) {
   }
 
   if (verdicts.length !== commits.length || !commits.every((commit, i) => isVerdictOn(verdicts[i], commit))) throw peer.unreadable();
-  for (const [i, { status, code }] of verdicts.entries()) {
-    if (status === "refused" && code !== "undetermined") commits[i].doubts--;
+  for (const [i, { status, code, in_doubt: inDoubt }] of verdicts.entries()) {
+    if (status === "refused" && code !== "undetermined" && !inDoubt) commits[i].doubts--;
   }
   return verdicts;
 }

@@ -54,7 +54,7 @@ func (*vanishingNode) GetTx(context.Context, *connect.Request[apipb.GetTxRequest
 
 func TestWaitingPipeReportsALostPeerAsUnreachable(t *testing.T) {
 	testkit.Slow(t)
-	pipeOneLine(t, &vanishingNode{}, "--wait", "--timeout", "2s").Want(t, cli.ExitUnreachable)
+	pipeOneLine(t, &vanishingNode{}, "--wait", "--timeout", "5s").Want(t, cli.ExitUnreachable)
 }
 
 func TestPipeNeedsNoPeerAfterItsLastVerdict(t *testing.T) {

@@ -47,7 +47,7 @@ def send(peer: Peer, submissions: Sequence[Submission], deadline: float) -> list
         raise
 
     for submission, verdict in zip(submissions, verdicts, strict=True):
-        if verdict["status"] != "refused" or verdict["code"] == "undetermined":
+        if verdict["status"] != "refused" or verdict["code"] == "undetermined" or verdict.get("in_doubt"):
             submission.in_doubt = True
     return verdicts
 

@@ -3,12 +3,14 @@ package execution
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"grapevine/app"
 	"grapevine/block"
+	"grapevine/internal/text/refusal"
 )
 
 const (
@@ -86,6 +88,10 @@ func (r *Runner) checkInTurn(ctx context.Context, t *turn, unit []*block.Tx, lat
 				late(list)
 			}
 		})
+		mayBePooledLate := errors.Is(err, errNotReturned) && r.checkState() != 0
+		if mayBePooledLate {
+			return nil, fmt.Errorf("%w: %w", err, refusal.ErrInDoubt)
+		}
 		if list != nil || err != nil {
 			return list, err
 		}

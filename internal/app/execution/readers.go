@@ -134,6 +134,8 @@ func (r *Runner) await(ctx context.Context, isNotYet func(*state) error) error {
 	}
 }
 
+var errNotReturned = errors.New("the application has not returned")
+
 // read calls do in a granted turn, on a goroutine of its own. After an error the caller must not use the turn, which ends when do has
 // returned. If read has returned before, late gets the answer first.
 func read[T any](ctx context.Context, t *turn, method string, do func() (T, error), late func(T)) (none T, _ error) {
@@ -151,7 +153,7 @@ func read[T any](ctx context.Context, t *turn, method string, do func() (T, erro
 			t.leave()
 		}
 	}()
-	const text = "the application has not returned from %s in time"
+	const text = "%w from %s in time"
 	select {
 	case err := <-done:
 		if err != nil {
@@ -159,9 +161,9 @@ func read[T any](ctx context.Context, t *turn, method string, do func() (T, erro
 		}
 		return answer, err
 	case <-ctx.Done():
-		return none, fmt.Errorf(text, method)
+		return none, fmt.Errorf(text, errNotReturned, method)
 	case <-time.After(readTimeout + returnTime):
-		return none, RequestError{fmt.Errorf(text, method)}
+		return none, RequestError{fmt.Errorf(text, errNotReturned, method)}
 	}
 }
 

@@ -69,7 +69,7 @@ func (s *sharing) submit(ctx context.Context, wait time.Duration, tx *block.Tx) 
 	}
 
 	alone := s.send(ctx, wait, []*block.Tx{tx})
-	alone.inDoubt = alone.inDoubt || got.inDoubt
+	alone.inDoubt = alone.inDoubt || got.inDoubt || hasAppFailed && got.verdicts[0].GetInDoubt()
 	return alone
 }
 

@@ -31,8 +31,21 @@ type Verdict struct {
 // verdict for each transaction, also with an error.
 func (p *Peers) Submit(ctx context.Context, txs []*block.Tx, wait, patience time.Duration) ([]Verdict, error) {
 	s, all := p.newSubmission(txs, wait)
-	_, err := Insist(ctx, patience, all, func(open []int) ([]int, error) { return s.send(ctx, open) })
-	return s.verdicts, err
+	send := func(open []int) ([]int, error) { return s.send(ctx, open) }
+
+	// The retries of one request end before the next request, which would overtake them.
+	for first := 0; first < len(txs); {
+		end := first + apicall.SubmitBatch(txs[first:])
+		refused, err := Insist(ctx, patience, all[first:end], send)
+		if err != nil {
+			return s.verdicts, err
+		}
+		if len(refused) > 0 {
+			patience = 0 // it has ended for all
+		}
+		first = end
+	}
+	return s.verdicts, nil
 }
 
 // submission is the state of one call of Submit or CommitInOrder. Its slices have an element for each transaction.
@@ -129,7 +142,8 @@ func (p *Peers) submitTo(ctx context.Context, at int, wait time.Duration, txs []
 func (s *submission) record(i int, v *apipb.TxVerdict) (again bool) {
 	code := refusal.Code(v.Code)
 	wasUndetermined := s.verdicts[i].GetCode() == string(refusal.Undetermined) && code != refusal.Undetermined
-	s.verdicts[i] = Verdict{v, (s.verdicts[i].InDoubt || wasUndetermined) && v.Status == apicall.StatusRefused && code != refusal.Expired}
+	mayBeAccepted := s.verdicts[i].InDoubt || wasUndetermined || v.GetInDoubt()
+	s.verdicts[i] = Verdict{v, mayBeAccepted && v.Status == apicall.StatusRefused && code != refusal.Expired}
 	s.tour.peers.observe(v.Height)
 	if code == refusal.Halted || code == refusal.NotAdmitted || code == refusal.Undetermined {
 		s.refusals[i]++

@@ -65,21 +65,29 @@ func (s *submitter) fullSender() {
 // a fatal payload, and lets all calls end without a time limit.
 type fragileRegister struct {
 	register
-	hasPanicked atomic.Bool
+	hasPanicked   atomic.Bool
+	wasShared     sync.Map // by ID: its last check had others too
+	isSharedAgain atomic.Bool
 }
 
 func (r *fragileRegister) Check(_ context.Context, txs []*block.Tx) ([]app.Result, error) {
-	if len(txs) > 1 {
+	isShared := len(txs) > 1
+	for _, t := range txs {
+		if before, _ := r.wasShared.Swap(t.ID(), isShared); isShared && before == true {
+			r.isSharedAgain.Store(true)
+		}
+	}
+
+	if isShared {
 		r.hasPanicked.Store(true)
 		panic("a payload that the application cannot parse")
 	}
 	return nil, nil
 }
 
-// fatalNeighbour gives the client no patience for a second round.
 func (s *submitter) fatalNeighbour() {
 	fragile := &fragileRegister{register: register{values: map[string][]byte{}}}
-	s.connectToMember(node.Config{App: fragile}, 1e-6)
+	s.connectToMember(node.Config{App: fragile}, hang.Seconds())
 
 	s.untilShared(&fragile.hasPanicked, func() {
 		var calls sync.WaitGroup
@@ -88,6 +96,9 @@ func (s *submitter) fatalNeighbour() {
 		}
 		calls.Wait()
 	})
+	if fragile.isSharedAgain.Load() {
+		s.Error("after a failed check, a transaction has shared its next request too")
+	}
 }
 
 // countingRegister accepts each payload once, as an ABCI application with sequence numbers does.

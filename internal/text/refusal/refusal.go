@@ -38,6 +38,9 @@ func (c Code) Retry() bool {
 	return c == Busy || c == PoolFull || c == SenderFull || c == ExpiryTooFar || c == CatchingUp || c == AppUnavailable
 }
 
+// ErrInDoubt marks the refusal of a transaction that the node will still add to its pool if a running check accepts it.
+var ErrInDoubt = errors.New("the transaction may still be committed, so submit only the same bytes again")
+
 // coded is an error with a code.
 type coded struct {
 	code Code

@@ -17,8 +17,8 @@ the packet world, which does not repeat, 30 %; for the largest latency twice tha
 exits with 1 if there is one.
 
   --quick      the event world alone
-  --update     write the results and the documents' tables, and draw the picture, instead
-               of failing; after an interrupt the same command continues
+  --update     write the results and the documents' tables instead of failing;
+               after an interrupt the same command continues
   --only       these runs alone; * matches any text
   --protocol   the rows of these protocols alone
   --seeds      so many seeds for each row of an update

@@ -72,3 +72,15 @@ func TestWindowShrinksForFullLinksAndNotForAnOutage(t *testing.T) {
 		}
 	}
 }
+
+// The window cannot grow during an outage, so it must still hold some seconds of a light load.
+func TestOneDelayLeavesRoomForALightLoad(t *testing.T) {
+	now := time.Unix(1000, 0)
+	throttle := NewThrottle(now)
+	throttle.Fits(now, 600, 600)
+
+	throttle.Behind(now, 2*time.Second)
+	if throttle.InSlowStart() || !throttle.Fits(now, 600, 50_000) {
+		t.Errorf("after one delay, slow start is %v, and the peer accepts %.0f bytes a second", throttle.InSlowStart(), throttle.Rate())
+	}
+}

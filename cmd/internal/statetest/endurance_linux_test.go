@@ -52,7 +52,7 @@ type endurance struct {
 	committed    [endurancePeers]atomic.Int64
 }
 
-// Seven peers with links, an application, snapshots and pruning run under load, while five of them are restarted in turn.
+// Seven peers with emulated links, an application, snapshots and pruning run under load, while five of them are restarted in turn.
 // The resource use of the other two must level off, and no transaction may be lost or reordered.
 func TestSoakEndurance(t *testing.T) {
 	if *enduranceTime == 0 {
@@ -101,7 +101,7 @@ func startEndurance(t *testing.T) *endurance {
 	return &endurance{t: t, dir: dir, net: testkit.Must(local.Open(dir))}
 }
 
-// send submits to one peer until the end. It repeats a transaction only until the peer acknowledges it, so a loss remains visible.
+// send submits to one peer until the run ends. It never resubmits an acknowledged transaction, which would hide its loss.
 func (e *endurance) send(ctx context.Context, i int, end time.Time) {
 	peer := api.Dial(e.net.Peers[i].API)
 	defer peer.Close()

@@ -29,7 +29,7 @@ func (s *submitter) connectToMember(cfg node.Config, patience float64) *peer {
 	return p
 }
 
-// fullPool has room for the small last payload, but not for the large one before it. The member has no application.
+// fullPool checks that a small payload does not overtake a large one for which the pool has no room. The member has no application.
 func (s *submitter) fullPool() {
 	s.connectToMember(node.Config{PoolMaxBytes: 100_000}, hang.Seconds())
 	large := strings.Repeat("x", 60_000)
@@ -121,7 +121,7 @@ func (r *countingRegister) Check(_ context.Context, txs []*block.Tx) ([]app.Resu
 	return results, nil
 }
 
-// sameTransaction commits each of some transactions in two concurrent calls.
+// sameTransaction submits each transaction twice concurrently. Both calls must succeed.
 func (s *submitter) sameTransaction() {
 	p := s.connectToMember(node.Config{App: &countingRegister{register: register{values: map[string][]byte{}}}}, hang.Seconds())
 

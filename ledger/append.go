@@ -189,7 +189,7 @@ func (l *Ledger) committed(before, after *chain.State, blocks ...*block.Block) (
 
 	for _, b := range blocks {
 		l.releaseBodies(b)
-		l.warmUpIfLoaded(b)
+		l.warmUpIfLoaded(&b.Header)
 	}
 	return err
 }

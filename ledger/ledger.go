@@ -124,6 +124,7 @@ func Open(cfg Config) (*Ledger, error) {
 		return nil, errors.Join(err, l.Close())
 	}
 	l.db.readErrors.log, l.db.readErrors.logged = l.log, map[string]bool{}
+	l.warmUpIfRecentlyLoaded()
 	return l, nil
 }
 

@@ -3,6 +3,7 @@ package ledger
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"grapevine/block"
 )
@@ -304,9 +305,9 @@ func (d *database) readStoredHeader(r reader, height uint64) (block.SignedHeader
 	return h, nil
 }
 
-// readBody returns the encoded body that belongs to a header.
-func (d *database) readBody(r reader, h block.SignedHeader) ([]byte, error) {
-	body := make([]byte, 0, h.BodySize)
+// readBody returns the encoded body that belongs to a header. It overwrites buf, if that has room for the body.
+func (d *database) readBody(r reader, h block.SignedHeader, buf []byte) ([]byte, error) {
+	body := slices.Grow(buf[:0], int(h.BodySize))
 	for i := range partCount(int(h.BodySize)) {
 		err := d.readPart(r, h.Height, i, func(v []byte) error {
 			body = append(body, v...)
@@ -324,7 +325,7 @@ func (d *database) readBody(r reader, h block.SignedHeader) ([]byte, error) {
 
 // readBlock reads the body that belongs to a header, and returns the block.
 func (d *database) readBlock(r reader, h block.SignedHeader) (*block.Block, error) {
-	body, err := d.readBody(r, h)
+	body, err := d.readBody(r, h, nil)
 	if err != nil {
 		return nil, err
 	}

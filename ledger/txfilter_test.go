@@ -98,6 +98,35 @@ func TestTxFilterAnswersSoonAfterAStart(t *testing.T) {
 	}
 }
 
+// The load that a peer had before a restart goes on, so the warm-up must not wait to see it again.
+func TestTxFilterWarmsUpAtTheStartAfterALoad(t *testing.T) {
+	const lifetime = 100
+	for count, wantWarmUp := range map[uint64]bool{warmUpAfter: true, 10: false} {
+		c := newChain(t, genesis.Limits{MaxLifetime: lifetime})
+		dir := t.TempDir()
+		l := c.open(dir)
+		loaded, last := manyExpiring(lifetime, 0, count), manyExpiring(lifetime, count, 1)
+		c.append(l, c.add(c.seal(c.tip, loaded)))
+		c.append(l, c.add(c.seal(c.tip, last)))
+
+		l = reopen(c, l, dir)
+		if hasBegun := l.warmUp.done != nil; hasBegun != wantWarmUp {
+			t.Fatalf("after %d transactions: the warm-up has begun: %v, want %v", count, hasBegun, wantWarmUp)
+		}
+		if !wantWarmUp {
+			continue
+		}
+
+		<-l.warmUp.done
+		if l.recentTxs.mayHave(expiring(refusal.SafeExpiry(2, lifetime), 0)) {
+			t.Error("a new transaction needs the index")
+		}
+		if missed := slices.DeleteFunc(slices.Concat(loaded, last), l.recentTxs.mayHave); len(missed) > 0 {
+			t.Errorf("%d committed transactions are not found", len(missed))
+		}
+	}
+}
+
 // Committed has the same results as HasTx: for the blocks since the start, and for those before it.
 func TestCommittedAgreesWithHasTx(t *testing.T) {
 	c := newChain(t, genesis.Limits{MaxLifetime: 100})

@@ -14,6 +14,8 @@ const (
 	// larger transactions, the reads of the index cost less than the warm-up.
 	warmUpAfter  = 4096
 	smallTxBytes = 4 << 10
+	// loadSampleBlocks is the number of blocks before a start whose transactions count too.
+	loadSampleBlocks = 64
 )
 
 // warmUp makes the filter useful soon after a start. Clients leave a margin below the latest possible expiry, so a new
@@ -21,7 +23,7 @@ const (
 // transactions that expire as late as a new one. Ledger.commitLock guards the fields.
 type warmUp struct {
 	start    *chain.State // when the filter was reset
-	smallTxs int          // committed since then
+	smallTxs int          // see warmUpAfter
 	cancel   func()       // nil: it has not begun
 	done     chan struct{}
 }
@@ -41,14 +43,29 @@ func (l *Ledger) resetFilter(s *chain.State) {
 	l.recentTxs.reset(s.LatestExpiry(s.Tip.Height))
 }
 
+// warmUpIfRecentlyLoaded counts the last blocks of a ledger that has just been opened. After a restart under load, the
+// warm-up then runs while the peer connects, and competes less with that load.
+func (l *Ledger) warmUpIfRecentlyLoaded() {
+	tip := l.Tip().Height
+	lowest := max(l.Base(), l.db.spans.newest().first) // opening an older span would delay the start
+
+	for height := tip; height >= lowest && tip-height < loadSampleBlocks; height-- {
+		h, err := viewOne(&l.db, height, l.db.readHeader)
+		if err != nil {
+			return // the read has logged its error
+		}
+		l.warmUpIfLoaded(&h.Header)
+	}
+}
+
 // warmUpIfLoaded counts the transactions of a committed block, and begins the warm-up if they suffice.
-func (l *Ledger) warmUpIfLoaded(b *block.Block) {
+func (l *Ledger) warmUpIfLoaded(h *block.Header) {
 	w := &l.warmUp
-	hasSmallTxs := int(b.BodySize) <= len(b.Txs)*smallTxBytes
+	hasSmallTxs := int(h.BodySize) <= int(h.TxCount)*smallTxBytes
 	if w.cancel != nil || !hasSmallTxs {
 		return
 	}
-	w.smallTxs += len(b.Txs)
+	w.smallTxs += int(h.TxCount)
 	if w.smallTxs < warmUpAfter {
 		return
 	}
@@ -67,6 +84,7 @@ func (l *Ledger) addEarlierTxs(ctx context.Context, start *chain.State) {
 	leastExpiry := refusal.SafeExpiry(tip, lifetime)
 	margin := tip + lifetime - leastExpiry
 
+	scan := expiryScan{db: &l.db, leastExpiry: leastExpiry}
 	for height := tip; height >= l.Base() && ctx.Err() == nil; height-- {
 		// Twice the margin leaves room for transactions that were signed a while ago.
 		isOutgrown := l.Tip().Height-height > 2*margin
@@ -74,9 +92,7 @@ func (l *Ledger) addEarlierTxs(ctx context.Context, start *chain.State) {
 			return
 		}
 
-		txs, err := viewOne(&l.db, height, func(r reader, height uint64) ([]*block.Tx, error) {
-			return l.db.readTxsExpiringFrom(r, height, leastExpiry)
-		})
+		txs, err := viewOne(&l.db, height, scan.read)
 		if err != nil {
 			return // the block was pruned, or the read has logged its error; the index still answers
 		}
@@ -91,17 +107,25 @@ const (
 	payloadSizeOffset = 50
 )
 
-// readTxsExpiringFrom returns the transactions of a block that have at least a given expiry. It does not decode the
-// others, since their hashes would take most of the time.
-func (d *database) readTxsExpiringFrom(r reader, height, leastExpiry uint64) (txs []*block.Tx, err error) {
-	h, err := d.readHeader(r, height)
+// expiryScan finds the transactions that have at least a given expiry. It does not decode the others, since their hashes
+// would take most of the time.
+type expiryScan struct {
+	db          *database
+	leastExpiry uint64
+	buf         []byte // holds each body in turn, which spares the garbage collector
+}
+
+// read returns those transactions of a block. They are valid until the next call.
+func (s *expiryScan) read(r reader, height uint64) (txs []*block.Tx, err error) {
+	h, err := s.db.readHeader(r, height)
 	if err != nil {
 		return nil, err
 	}
-	body, err := d.readBody(r, h)
+	body, err := s.db.readBody(r, h, s.buf)
 	if err != nil {
 		return nil, err
 	}
+	s.buf = body
 
 	for range h.TxCount {
 		size := uint64(block.TxOverhead)
@@ -109,13 +133,13 @@ func (d *database) readTxsExpiringFrom(r reader, height, leastExpiry uint64) (tx
 			size += uint64(binary.BigEndian.Uint32(body[payloadSizeOffset:]))
 		}
 		if size > uint64(len(body)) {
-			return nil, d.corruptError("the body at height %d ends within a transaction", height)
+			return nil, s.db.corruptError("the body at height %d ends within a transaction", height)
 		}
 
-		if binary.BigEndian.Uint64(body[expiryOffset:]) >= leastExpiry {
+		if binary.BigEndian.Uint64(body[expiryOffset:]) >= s.leastExpiry {
 			t, err := block.DecodeTx(body[:size])
 			if err != nil {
-				return nil, d.corruptError("the body at height %d: %w", height, err)
+				return nil, s.db.corruptError("the body at height %d: %w", height, err)
 			}
 			txs = append(txs, t)
 		}

@@ -82,8 +82,8 @@ type Outcome struct {
 	// Busy has the transactions that were refused temporarily, since a pool was full or the
 	// peer was behind. They can be submitted again.
 	Busy []*block.Tx
-	// Doubtful has the IDs of transactions that were refused after a request without an answer. The peer that did not answer
-	// may have accepted them, so their payloads must not be signed again.
+	// Doubtful has the IDs of transactions that were refused after a request without an answer, or while the application
+	// was still checking them. A peer may have accepted them, so their payloads must not be signed again.
 	Doubtful map[block.ID]bool
 	// Reasons has the distinct reasons of refusals, each with one transaction as an example.
 	Reasons map[string]*block.Tx
@@ -187,7 +187,8 @@ func (s *Sender) count(out *Outcome, txs []*block.Tx, verdicts []*apipb.TxVerdic
 			ids = append(ids, txs[i].ID())
 		default:
 			out.noteReason(v.Reason, txs[i])
-			if mayBeAccepted && v.Code != api.CodeExpired {
+			mayBeElsewhere := mayBeAccepted && v.Code != api.CodeExpired
+			if mayBeElsewhere || v.GetInDoubt() {
 				out.doubt(txs[i].ID())
 			}
 			if v.Retry {

@@ -16,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
@@ -238,6 +239,18 @@ func TestRefusalAfterNoAnswerIsDoubtful(t *testing.T) {
 			if out, err := s.Deliver(t.Context(), 1, txs(g, 2)); err != nil || len(out.Doubtful) > 0 {
 				t.Errorf("after only the refusal %q the outcome is %+v, %v", reason, out, err)
 			}
+		}
+	})
+}
+
+func TestRefusalDuringACheckIsDoubtful(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := network(t)
+		late := mempool.Verdict{Status: mempool.Refused, Err: errors.Join(mempool.ErrFull, refusal.ErrInDoubt)}
+		s := &Sender{Peers: []Peer{(&desk{answer: each(late)}).open(t, g)}, Patience: time.Second}
+
+		if out, err := s.Insist(t.Context(), 0, txs(g, 2)); err != nil || len(out.Doubtful) != 2 {
+			t.Errorf("the outcome is %+v, %v: want both transactions in doubt", out, err)
 		}
 	})
 }

@@ -127,6 +127,33 @@ func TestTxFilterWarmsUpAtTheStartAfterALoad(t *testing.T) {
 	}
 }
 
+// Transactions that were signed in advance share one expiry, and their import goes on while a peer restarts.
+func TestTxFilterCoversAnImportUnderWay(t *testing.T) {
+	const lifetime, signedAt, importBlocks = 100, 20, 4
+	c := newChain(t, genesis.Limits{MaxLifetime: lifetime})
+	dir := t.TempDir()
+	l := c.open(dir)
+	for tip := range uint64(signedAt) {
+		c.append(l, c.add(c.seal(c.tip, []*block.Tx{expiring(tip+1+lifetime, 0)})))
+	}
+	expiry := refusal.SafeExpiry(signedAt, lifetime)
+	for txs := range slices.Chunk(manyExpiring(expiry, 1, warmUpAfter), warmUpAfter/importBlocks) {
+		c.append(l, c.add(c.seal(c.tip, txs)))
+	}
+
+	l = reopen(c, l, dir)
+	<-l.warmUp.done
+
+	if l.recentTxs.mayHave(expiring(expiry, 1+warmUpAfter)) {
+		t.Error("the import's next transaction needs the index")
+	}
+	for _, b := range c.blocks {
+		if missed := slices.DeleteFunc(slices.Clone(b.Txs), l.recentTxs.mayHave); len(missed) > 0 {
+			t.Errorf("%d transactions of block %d are not found", len(missed), b.Height)
+		}
+	}
+}
+
 // Committed has the same results as HasTx: for the blocks since the start, and for those before it.
 func TestCommittedAgreesWithHasTx(t *testing.T) {
 	c := newChain(t, genesis.Limits{MaxLifetime: 100})

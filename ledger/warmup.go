@@ -47,7 +47,7 @@ func (l *Ledger) resetFilter(s *chain.State) {
 // warm-up then runs while the peer connects, and competes less with that load.
 func (l *Ledger) warmUpIfRecentlyLoaded() {
 	tip := l.Tip().Height
-	lowest := max(l.Base(), l.db.spans.newest().first) // opening an older span would delay the start
+	lowest := max(l.Base(), l.db.spans.newest().first) // older spans may be closed
 
 	for height := tip; height >= lowest && tip-height < loadSampleBlocks; height-- {
 		h, err := viewOne(&l.db, height, l.db.readHeader)
@@ -78,17 +78,18 @@ func (l *Ledger) warmUpIfLoaded(h *block.Header) {
 	}()
 }
 
-// addEarlierTxs extends the filter to the transactions that clients have signed since a state, from its tip downwards.
+// addEarlierTxs extends the filter to the expiries that were in use at a state, from its tip downwards.
 func (l *Ledger) addEarlierTxs(ctx context.Context, start *chain.State) {
 	tip, lifetime := start.Tip.Height, start.Rules().Limits.MaxLifetime
-	leastExpiry := refusal.SafeExpiry(tip, lifetime)
-	margin := tip + lifetime - leastExpiry
+	freshExpiry := refusal.SafeExpiry(tip, lifetime)
+	margin := tip + lifetime - freshExpiry
 
-	scan := expiryScan{db: &l.db, leastExpiry: leastExpiry}
+	// The filter serves transactions that were signed at most one more margin ago.
+	scan := expiryScan{db: &l.db, leastExpiry: freshExpiry - margin}
 	for height := tip; height >= l.Base() && ctx.Err() == nil; height-- {
-		// Twice the margin leaves room for transactions that were signed a while ago.
+		isComplete := start.LatestExpiry(height) < scan.leastExpiry
 		isOutgrown := l.Tip().Height-height > 2*margin
-		if tip-height > margin || isOutgrown {
+		if isComplete || isOutgrown {
 			return
 		}
 
@@ -96,8 +97,17 @@ func (l *Ledger) addEarlierTxs(ctx context.Context, start *chain.State) {
 		if err != nil {
 			return // the block was pruned, or the read has logged its error; the index still answers
 		}
+
+		// The last block shows how long ago a backlog or an import was signed. Older transactions need no hash.
+		if height == tip {
+			scan.leastExpiry = freshExpiry
+			for _, t := range txs {
+				scan.leastExpiry = min(scan.leastExpiry, t.Expiry)
+			}
+		}
+
 		l.recentTxs.add(txs)
-		l.recentTxs.extend(max(leastExpiry-1, start.LatestExpiry(height-1)))
+		l.recentTxs.extend(max(scan.leastExpiry-1, start.LatestExpiry(height-1)))
 	}
 }
 

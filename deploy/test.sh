@@ -28,6 +28,9 @@ for part; do
 		command -v "$program" >/dev/null || fail "$part needs the program $program: install it"
 	done
 done
+if [[ " $* " == *' compose '* && $(docker-compose version --short) == 1.* ]]; then
+	fail "compose needs docker-compose 2 or later, and this is $(docker-compose version --short): install a newer one"
+fi
 [[ $(id -u) == 0 ]] || fail 'only root can make the namespaces'
 
 work=$(mktemp -d -p "${TMPDIR:-/var/tmp}" grapevine-deploy.XXXXXX)

@@ -1,7 +1,7 @@
-// Package archive writes and reads archives: plain files with consecutive blocks of a chain. Each archive also has a snapshot of the
+// Package archive writes and reads archives: plain files with consecutive blocks of a chain. Each archive also has a chain summary of the
 // chain before its first block. So whoever has the network's genesis can verify an archive by itself.
 //
-//	header │ snapshot │ block, seal │ block, seal │ … │ end: last height, its block ID, SHA-256
+//	header │ summary │ block, seal │ block, seal │ … │ end: last height, its block ID, SHA-256
 //
 // Export, Verify and Import work with directories of such files, as the commands of peer ledger do.
 //

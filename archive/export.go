@@ -52,7 +52,7 @@ func Export(ctx context.Context, from Source, dir string, o ExportOptions) (Expo
 		return Exported{}, err
 	}
 	if e.first > 1 {
-		e.first++ // the block at the base is in the snapshot before the first one
+		e.first++ // the block at the base is in the chain summary before the first one
 	}
 	if err := outdir.CheckOutsideHomes(dir); err != nil {
 		return Exported{}, err

@@ -14,7 +14,7 @@ import (
 type Source interface {
 	// Extent returns the ID of the genesis, and the heights of the lowest and the last block.
 	Extent(ctx context.Context) (network block.ID, base, last uint64, err error)
-	// Snapshot returns the snapshot that ends with the block at a height.
+	// Snapshot returns the chain summary that ends with the block at a height.
 	Snapshot(ctx context.Context, height uint64) (*chain.Snapshot, error)
 	// Blocks yields the blocks from a height on. After the last block it may wait, or yield an error.
 	Blocks(ctx context.Context, from uint64) iter.Seq2[chain.Sealed, error]

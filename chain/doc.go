@@ -18,5 +18,5 @@
 // been committed.
 //
 // It is for the node, and for programs that verify a chain or change its rules. docs/spec/validity.md specifies the rules, and
-// docs/spec/formats.md the encodings of changes, snapshots, evidence and freeze requests.
+// docs/spec/formats.md the encodings of changes, chain summaries, evidence and freeze requests.
 package chain

@@ -24,7 +24,7 @@ func CutInquiry(raw []byte) (header []byte, ok bool) {
 	return bytes.CutPrefix(raw, []byte{evidenceVersion, kindInquiry})
 }
 
-// EncodeRefutation returns the canonical bytes of the snapshot as an answer to evidence: version and kind as in Evidence, then those of
+// EncodeRefutation returns the canonical bytes of the chain summary as an answer to evidence: version and kind as in Evidence, then those of
 // Encode. The closing blocks that the halted peer knows, and renewals, may be left out.
 func (s *Snapshot) EncodeRefutation() []byte {
 	return append([]byte{evidenceVersion, kindRefutation}, s.Encode()...)

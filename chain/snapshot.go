@@ -84,16 +84,16 @@ func DecodeSnapshot(raw []byte) (*Snapshot, error) {
 	return s, nil
 }
 
-// Snapshot returns the snapshot with which a peer can begin after a block of this chain, given the header of the block, and all closing
+// Snapshot returns the chain summary with which a peer can begin after a block of this chain, given the header of the block, and all closing
 // blocks up to it. Node returns the hash of a node that HistoryNodes has returned before.
 func (s *State) Snapshot(last SealedHeader, closing []Sealed, node func(level uint8, index uint64) (block.ID, error)) (*Snapshot, error) {
 	history, err := block.RestoreHistory(s.historySizeAt(last.Height-1), node)
 	return &Snapshot{Closing: closing, Roots: history.Roots(), Last: last}, err
 }
 
-// Join verifies a snapshot, and returns the state after its last block. The receiver is the state at the genesis. What the snapshot proves
+// Join verifies a chain summary, and returns the state after its last block. The receiver is the state at the genesis. What the summary proves
 // is that the orderers of each set have signed who comes after them, and that the last orderers have signed the last block. It does not
-// prove that the snapshot has all renewals, since headers do not count them: compare the snapshots of several peers.
+// prove that the summary has all renewals, since headers do not count them: compare the summaries of several peers.
 func (s *State) Join(from *Snapshot) (*State, error) {
 	next := s
 	for _, c := range from.Closing {
@@ -129,7 +129,7 @@ func (s *State) Skip(c Sealed) (*State, error) {
 	return next, nil
 }
 
-// begin returns the state after a snapshot's last block, given the state with the rules after its last closing block.
+// begin returns the state after a chain summary's last block, given the state with the rules after its last closing block.
 func (s *State) begin(from *Snapshot) (*State, error) {
 	h := from.Last
 	id := h.Header.ID()

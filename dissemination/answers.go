@@ -19,7 +19,7 @@ const (
 	requestBytes       = 256       // the memory of a request, without its indexes
 )
 
-// server answers the neighbours' requests for blocks, transactions and snapshots.
+// server answers the neighbours' requests for blocks, transactions and chain summaries.
 type server struct {
 	*env
 	view   *chainView
@@ -28,7 +28,7 @@ type server struct {
 
 	diskReadLimit *rateLimit // limits requests for old blocks, which are read from the disk or encoded again
 	rangeLimit    *rateLimit // limits GetRange
-	disk          sync.Mutex // held while a snapshot or transaction IDs are read, which takes several times their size
+	disk          sync.Mutex // held while a chain summary or transaction IDs are read, which takes several times their size
 	answers       perPeer[answerQueues]
 	isStopped     bool           // guarded by answers
 	running       sync.WaitGroup // the goroutines of the queues

@@ -16,8 +16,8 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// A peer whose ledger begins at a snapshot fetches older blocks, down to what ledger.Keep says. It does so span by span: see ledger.Backfill.
-// For each span it needs the snapshot at the height below. Package catchup requests both while the peer has nothing else to catch up with.
+// A peer whose ledger begins at a chain summary fetches older blocks, down to what ledger.Keep says. It does so span by span: see ledger.Backfill.
+// For each span it needs the summary at the height below. Package catchup requests both while the peer has nothing else to catch up with.
 
 const (
 	// backfillInterval is the time between two looks at whether there are old blocks to fetch (a guess).
@@ -31,9 +31,9 @@ type backfiller struct {
 	*env
 	view *chainView
 
-	joined    chan struct{}       // receives a value when the ledger has begun at a snapshot
+	joined    chan struct{}       // receives a value when the ledger has begun at a chain summary
 	stalled   chan struct{}       // receives a value when the core has given up
-	snapshots chan *snapshotPages // the verified snapshot
+	snapshots chan *snapshotPages // the verified summary
 	blocks    chan *oldBlock      // old blocks, in any order; it has room for all blocks that the core keeps
 
 	span       atomic.Pointer[Backfill] // nil: this peer fetches no old blocks
@@ -232,7 +232,7 @@ func (bf *backfiller) leaveStalled(b *ledger.Backfill) error {
 	return b.Discard()
 }
 
-// fetchOldSnapshot returns the snapshot at a height below the ledger's first block. The error is errNotYet if no neighbour sends it.
+// fetchOldSnapshot returns the chain summary at a height below the ledger's first block. The error is errNotYet if no neighbour sends it.
 func (bf *backfiller) fetchOldSnapshot(ctx context.Context, height uint64) (*snapshotPages, error) {
 	rules, err := bf.cfg.Ledger.RulesBelow(height)
 	if err != nil {
@@ -306,7 +306,7 @@ func (bf *backfiller) fillSpan(ctx context.Context, b *ledger.Backfill) error {
 }
 
 // awaitOldBlock waits until received has the old block at a height, and all others that have arrived. The error is errStalled if the core has
-// given up, and errNotYet if the ledger has begun at another snapshot.
+// given up, and errNotYet if the ledger has begun at another chain summary.
 func (bf *backfiller) awaitOldBlock(ctx context.Context, height uint64, received map[uint64]*oldBlock) error {
 	for received[height] == nil || len(bf.blocks) > 0 {
 		select {
@@ -323,14 +323,14 @@ func (bf *backfiller) awaitOldBlock(ctx context.Context, height uint64, received
 	return nil
 }
 
-// isOld reports whether a request is for old blocks, or for the snapshot below them.
+// isOld reports whether a request is for old blocks, or for the chain summary below them.
 func (v *chainView) isOld(m *message.GetRange) bool {
 	l := v.cfg.Ledger
 	return l.Tip().Height >= l.FirstHeight() && m.Upto < l.Base()
 }
 
 // errOtherRules means that an old header names other rules than this peer has for its height. The sender may be honest: a former
-// orderer can sign a genuine change again at another height, and put that block into the snapshot at which this peer has begun.
+// orderer can sign a genuine change again at another height, and put that block into the chain summary at which this peer has begun.
 var errOtherRules = errors.New("an old header names other rules")
 
 // checkOldRules returns errOtherRules unless an old header names the rules that this peer has for its height.
@@ -341,7 +341,7 @@ func (v *chainView) checkOldRules(h *block.Header) error {
 	return nil
 }
 
-// addOldPage verifies the snapshot below old blocks.
+// addOldPage verifies the chain summary below old blocks.
 func (v *chainView) addOldPage(p *snapshotPages, raw []byte, height uint64) (*snapshotPages, error) {
 	if page, err := chain.DecodeSnapshot(raw); err == nil && v.checkOldRules(&page.Last.Header) != nil {
 		return nil, errOtherRules
@@ -374,7 +374,7 @@ func (l *loop) handleOldBlock(now time.Time, requestID uint32, b *oldBlock, byte
 	}
 }
 
-// handleOldSnapshot passes a valid snapshot to the backfiller if the core has requested it.
+// handleOldSnapshot passes a valid chain summary to the backfiller if the core has requested it.
 func (l *loop) handleOldSnapshot(from wire.PeerID, requestID uint32, p *snapshotPages) {
 	if p.complete != nil && l.core.OldSnapshot(from, requestID, p.state.Tip.Height) {
 		l.backfiller.snapshots <- p // never blocks: the core wants only one

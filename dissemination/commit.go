@@ -196,7 +196,7 @@ type committer struct {
 	joined    chan<- struct{} // see backfiller.joined
 
 	batches   chan []*chain.Checked // consecutive blocks, from the loop
-	snapshots chan *snapshotPages   // complete snapshots to install
+	snapshots chan *snapshotPages   // complete chain summaries to install
 	calls     chan func()           // see betweenCommits
 }
 

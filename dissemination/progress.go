@@ -13,13 +13,13 @@ const CatchupGap = catchup.Gap
 // Progress returns how far this peer has caught up.
 func (d *Driver) Progress() catchup.Progress { return *d.view.progress.Load() }
 
-// isCatchingUp reports whether this peer needs a snapshot or more new blocks than gap, which come before old ones.
+// isCatchingUp reports whether this peer needs a chain summary or more new blocks than gap, which come before old ones.
 func (v *chainView) isCatchingUp(gap uint64) bool {
 	p := v.progress.Load()
 	return p.Joining || p.Confirmed > v.cfg.Ledger.Tip().Height+gap
 }
 
-// NextBlock returns the height of the next block if this peer is behind, and otherwise zero. A peer that can begin at a snapshot does
+// NextBlock returns the height of the next block if this peer is behind, and otherwise zero. A peer that can begin at a chain summary does
 // not need the next block.
 func (d *Driver) NextBlock() uint64 {
 	if p := d.Progress(); !p.Joining && p.Claimed > 0 {

@@ -17,8 +17,8 @@ import (
 type rangeReply struct {
 	requestID uint32
 	upto      uint64         // last requested height
-	pages     *snapshotPages // the earlier pages of the requested snapshot; nil: blocks are requested
-	isOld     bool           // the blocks or the snapshot are below the ledger's first block
+	pages     *snapshotPages // the earlier pages of the requested chain summary; nil: blocks are requested
+	isOld     bool           // the blocks or the summary are below the ledger's first block
 	txIDs     bool           // transaction IDs are requested in place of blocks
 	dropped   bool           // the rest of the answer is ignored
 
@@ -31,7 +31,7 @@ type rangeReply struct {
 // rangeReplies holds the answers in progress: at most one for each peer, which is the answer to the last request.
 type rangeReplies struct{ perPeer[*rangeReply] }
 
-// add records that a peer is to answer a request. Pages are the earlier pages of the requested snapshot, or nil. IsOld is described at
+// add records that a peer is to answer a request. Pages are the earlier pages of the requested chain summary, or nil. IsOld is described at
 // rangeReply.
 func (r *rangeReplies) add(from wire.PeerID, m *message.GetRange, pages *snapshotPages, isOld bool) {
 	reply := &rangeReply{requestID: m.RequestID, upto: m.Upto, next: m.From, isOld: isOld, txIDs: m.TxIDs}
@@ -81,7 +81,7 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 		}
 		return err
 	}
-	// The core gets the chunk, then the block or the page of a snapshot if it is complete, and then the end of the answer.
+	// The core gets the chunk, then the block or the page of a chain summary if it is complete, and then the end of the answer.
 	chunk := *m
 	chunk.Data, chunk.Last = nil, false
 	d.toCore(from, &chunk)

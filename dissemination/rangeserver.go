@@ -68,7 +68,7 @@ func (q *answerQueue) sendRange(m *message.GetRange) error {
 	return nil
 }
 
-// readItems returns the page of a snapshot or the lists of transaction IDs that a peer has requested, up to a height.
+// readItems returns the page of a chain summary or the lists of transaction IDs that a peer has requested, up to a height.
 func (sv *server) readItems(m *message.GetRange, last uint64) [][]byte {
 	sv.disk.Lock()
 	defer sv.disk.Unlock()

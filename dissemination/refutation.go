@@ -39,7 +39,7 @@ func (sv *server) refute(to wire.PeerID, faulty *block.SignedHeader) {
 	sv.post(func(l *loop, _ time.Time) { l.sendIfCurrent(to, proof) })
 }
 
-// readRefutation returns the encoded snapshot at a height, with the changes from certain rules on. It returns nil if that cannot be read,
+// readRefutation returns the encoded chain summary at a height, with the changes from certain rules on. It returns nil if that cannot be read,
 // or is too large for a message.
 func (sv *server) readRefutation(height uint64, known uint32) []byte {
 	s, err := sv.cfg.Ledger.Snapshot(height)

@@ -18,11 +18,11 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// A peer with an empty ledger need not fetch all blocks: it can begin at a snapshot (see chain.Snapshot), which a neighbour sends in
-// one or more pages. Each page is a snapshot with some of the closing blocks. Package catchup decides when a snapshot is needed, and
-// whom to ask. The driver verifies each page as soon as it has arrived, and installs the complete snapshot in the ledger.
+// A peer with an empty ledger need not fetch all blocks: it can begin at a chain summary (see chain.Snapshot), which a neighbour sends in
+// one or more pages. Each page is a summary with some of the closing blocks. Package catchup decides when a summary is needed, and
+// whom to ask. The driver verifies each page as soon as it has arrived, and installs the complete summary in the ledger.
 
-// maxSnapshot returns the maximum height of a snapshot at which this peer may begin. Zero means that it may not. The snapshot must be
+// maxSnapshot returns the maximum height of a chain summary at which this peer may begin. Zero means that it may not. The summary must be
 // below the block that the operator trusts, since this peer checks that block when it appends it.
 func (v *chainView) maxSnapshot() uint64 {
 	if trusted := v.cfg.Trust.Height; trusted > 0 {
@@ -31,9 +31,9 @@ func (v *chainView) maxSnapshot() uint64 {
 	return v.cfg.MaxSnapshot
 }
 
-// beginAnew makes this peer look for a snapshot at which it can continue, if the ledger need not keep the blocks that it has. First is the height of the
-// neighbours' oldest block, and the snapshot is as far above the tip as the ledger requires.
-// It returns false if the peer may not do that, or if it is looking already and no neighbour can send a snapshot.
+// beginAnew makes this peer look for a chain summary at which it can continue, if the ledger need not keep the blocks that it has. First is the height of the
+// neighbours' oldest block, and the summary is as far above the tip as the ledger requires.
+// It returns false if the peer may not do that, or if it is looking already and no neighbour can send a summary.
 func (l *loop) beginAnew(first uint64) bool {
 	ledger, now := l.cfg.Ledger, time.Now()
 	highest := min(max(l.view.progress.Load().Claimed, first), l.view.maxSnapshot(), ledger.MaxSkip())
@@ -52,7 +52,7 @@ func (l *loop) beginAnew(first uint64) bool {
 }
 
 // LaterState returns the latest verified state of the chain. If the ledger lacks its next block and may not skip, that is the state of
-// a neighbour's snapshot. A call then also requests a newer one for later calls.
+// a neighbour's chain summary. A call then also requests a newer one for later calls.
 func (d *Driver) LaterState() *chain.State {
 	state := d.cfg.Ledger.State()
 	if later := d.view.laterState.Load(); later != nil && later.Tip.Height > state.Tip.Height {
@@ -69,10 +69,10 @@ func (d *Driver) LaterState() *chain.State {
 	return state
 }
 
-// snapshotInterval is the minimum interval between two snapshots for one peer. All closing blocks are read from the disk.
+// snapshotInterval is the minimum interval between two chain summaries for one peer. All closing blocks are read from the disk.
 const snapshotInterval = 4 * rangeInterval
 
-// readSnapshot returns the page of a snapshot that a peer has requested, or nothing if the snapshot cannot be read.
+// readSnapshot returns the page of a chain summary that a peer has requested, or nothing if the summary cannot be read.
 func (sv *server) readSnapshot(m *message.GetRange) [][]byte {
 	s, err := sv.cfg.Ledger.Snapshot(m.Upto)
 	if err != nil {
@@ -98,7 +98,7 @@ func (sv *server) readSnapshot(m *message.GetRange) [][]byte {
 	return [][]byte{s.Encode()}
 }
 
-// maxSnapshotReply returns the maximum size of a page of a snapshot, and its maximum number of messages.
+// maxSnapshotReply returns the maximum size of a page of a chain summary, and its maximum number of messages.
 func maxSnapshotReply() (bytes, messages int) {
 	const maxClosingBlock = block.SignedHeaderSize + block.MaxConfigTxBytes + block.MaxSealSize
 	const maxRoots = 64 * len(block.ID{})
@@ -106,14 +106,14 @@ func maxSnapshotReply() (bytes, messages int) {
 	return bytes, 2 + bytes/message.PayloadBytes
 }
 
-// snapshotPages holds the verified pages of a snapshot. It is immutable.
+// snapshotPages holds the verified pages of a chain summary. It is immutable.
 type snapshotPages struct {
-	state    *chain.State // with the rules after the last closing block; if the snapshot is complete: the state after its last block
+	state    *chain.State // with the rules after the last closing block; if the chain summary is complete: the state after its last block
 	closing  []chain.Sealed
 	complete *chain.Snapshot // nil: closing blocks are missing
 }
 
-// add verifies the next page of the snapshot that ends with the block at a height.
+// add verifies the next page of the chain summary that ends with the block at a height.
 func (p *snapshotPages) add(raw []byte, height uint64) (*snapshotPages, error) {
 	page, err := chain.DecodeSnapshot(raw)
 	if err != nil {
@@ -152,7 +152,7 @@ func (l *loop) noteCatchupVersion(now time.Time, p wire.PeerID, hello wire.Hello
 	}
 }
 
-// prepareRange prepares for the answer to a request of the core, and returns the request to send. A snapshot is verified from the ledger's
+// prepareRange prepares for the answer to a request of the core, and returns the request to send. A chain summary is verified from the ledger's
 // last closing block on, so that former orderers cannot undo rules that this peer has verified.
 func (l *loop) prepareRange(to wire.PeerID, m message.GetRange) *message.GetRange {
 	isOld := l.view.isOld(&m)
@@ -180,7 +180,7 @@ func (l *loop) prepareRange(to wire.PeerID, m message.GetRange) *message.GetRang
 	return &m
 }
 
-// handleSnapshotPage passes a valid page to the core, and keeps a complete snapshot if the core wants that.
+// handleSnapshotPage passes a valid page to the core, and keeps a complete chain summary if the core wants that.
 func (l *loop) handleSnapshotPage(now time.Time, from wire.PeerID, requestID uint32, p *snapshotPages) {
 	lifetime := p.state.LongestLifetime()
 	if p.complete == nil {
@@ -194,17 +194,17 @@ func (l *loop) handleSnapshotPage(now time.Time, from wire.PeerID, requestID uin
 	}
 }
 
-// beginInstall passes the snapshot that the core has chosen to the committer.
+// beginInstall passes the chain summary that the core has chosen to the committer.
 func (l *loop) beginInstall() {
 	p, from := l.bestSnapshot, l.bestSnapshotFrom
 	l.bestSnapshot = nil
 	clear(l.snapshotPages)
 	l.log.Info("beginning the chain at a snapshot", "height", p.state.Tip.Height, "id", p.state.Tip.ID, "closing_blocks", len(p.closing), "from", from)
 	l.prefer(from)
-	l.committer.snapshots <- p // never blocks: the core wants only one snapshot until it has been installed
+	l.committer.snapshots <- p // never blocks: the core wants only one chain summary until it has been installed
 }
 
-// install makes the ledger begin at a snapshot. It runs in the goroutine that writes to the ledger, and returns when the cores begin
+// install makes the ledger begin at a chain summary. It runs in the goroutine that writes to the ledger, and returns when the cores begin
 // at the new tip, too.
 func (cm *committer) install(p *snapshotPages) error {
 	l := cm.cfg.Ledger
@@ -213,7 +213,7 @@ func (cm *committer) install(p *snapshotPages) error {
 		cm.view.laterState.Store(p.state)
 		err = l.Install(p.complete, p.state)
 	}
-	if errors.Is(err, ledger.ErrKeepsBlocks) { // it has got a block before the snapshot was complete, or has to keep more than before
+	if errors.Is(err, ledger.ErrKeepsBlocks) { // it has got a block before the chain summary was complete, or has to keep more than before
 		cm.log.Info("the snapshot is not needed", "reason", err)
 		cm.post(func(l *loop, now time.Time) { l.core.SnapshotFailed(now) })
 		return nil

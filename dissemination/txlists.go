@@ -15,7 +15,7 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// A peer whose ledger begins at a snapshot with fewer than max_lifetime blocks above it lacks the IDs of unexpired transactions. It fetches
+// A peer whose ledger begins at a chain summary with fewer than max_lifetime blocks above it lacks the IDs of unexpired transactions. It fetches
 // them before any old blocks, whatever ledger.Keep says, from the highest missing block down: see ledger.TxList. Until then it refuses the
 // transactions that may be among them.
 
@@ -142,7 +142,7 @@ func (b *oldBlock) txList() *ledger.TxList {
 	return b.list
 }
 
-// removeFromPool removes the transactions of an old block from the pool, which may have them from its journal or from before the snapshot.
+// removeFromPool removes the transactions of an old block from the pool, which may have them from its journal or from before the chain summary.
 func (bf *backfiller) removeFromPool(list *ledger.TxList) {
 	var committed []*block.Tx
 	for _, id := range list.IDs {

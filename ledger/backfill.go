@@ -10,8 +10,8 @@ import (
 	"grapevine/chain"
 )
 
-// A ledger that has begun at a snapshot gets its older blocks span by span, from the newest to the oldest one. Within a span, the blocks are
-// committed in ascending order, as in every ledger. While a span is being backfilled, it is a ledger of its own, which begins at a snapshot
+// A ledger that has begun at a chain summary gets its older blocks span by span, from the newest to the oldest one. Within a span, the blocks are
+// committed in ascending order, as in every ledger. While a span is being backfilled, it is a ledger of its own, which begins at a summary
 // too. It becomes a part of the chain when its last block is the parent of the chain's first one.
 
 // Backfill is a span that is being backfilled. It is not safe for concurrent use.
@@ -92,7 +92,7 @@ func (l *Ledger) blocksOfAge(age time.Duration, now time.Time) (uint64, error) {
 	return uint64(missing.Seconds() / has.Seconds() * float64(tip.Height-oldest.Height+1)), nil
 }
 
-// RulesBelow returns the state of the chain after the last closing block below a height. State.Join accepts a snapshot at this height without
+// RulesBelow returns the state of the chain after the last closing block below a height. State.Join accepts a chain summary at this height without
 // the closing blocks below it.
 func (l *Ledger) RulesBelow(height uint64) (*chain.State, error) {
 	closing, err := l.closingBlocks(height - 1)
@@ -105,8 +105,8 @@ func (l *Ledger) RulesBelow(height uint64) (*chain.State, error) {
 	return state, err
 }
 
-// StartBackfill begins to backfill the span that begins after a snapshot's last block. After is the state that chain.State.Join has returned for
-// the snapshot. The snapshot may omit the first closing blocks, which the ledger has. If both are nil, the span begins with the chain's first
+// StartBackfill begins to backfill the span that begins after a chain summary's last block. After is the state that chain.State.Join has returned for
+// the summary. The summary may omit the first closing blocks, which the ledger has. If both are nil, the span begins with the chain's first
 // block.
 func (l *Ledger) StartBackfill(s *chain.Snapshot, after *chain.State) (*Backfill, error) {
 	first := l.FirstHeight()

@@ -19,8 +19,8 @@
 // spans, which are never deleted, have the IDs of all transactions that have not expired. Only these spans are searched for
 // duplicate transactions. Each span can restore the state of the chain without the spans before it.
 //
-// A peer that joins at a snapshot begins in the same way: Install creates a span from the snapshot. Later, a Backfill adds spans
-// with older blocks. Before that, AddTxLists indexes the unexpired transactions below the snapshot.
+// A peer that joins at a chain summary begins in the same way: Install creates a span from the summary. Later, a Backfill adds spans
+// with older blocks. Before that, AddTxLists indexes the unexpired transactions below the summary.
 //
 // Bodies are deleted earlier than the index: Prune punches holes into files of Badger's value log. First it makes the new lowest
 // height durable, so that a crash never leaves a hole above that height. On file systems without holes, the files are removed at

@@ -7,10 +7,10 @@ import (
 	"grapevine/block"
 )
 
-// A ledger that has begun at a snapshot adds the unexpired transactions below its oldest span to an index of their own, from the highest
+// A ledger that has begun at a chain summary adds the unexpired transactions below its oldest span to an index of their own, from the highest
 // block down. The index is in the span that is the newest at that time, which remains until these transactions have expired.
 
-// KnowsUnexpired reports whether the ledger has the IDs of all transactions that have not expired. If it begins at a snapshot with fewer blocks
+// KnowsUnexpired reports whether the ledger has the IDs of all transactions that have not expired. If it begins at a chain summary with fewer blocks
 // above than max_lifetime, it does not know whether such a transaction is in the chain already: see AddTxLists. It takes no lock.
 func (l *Ledger) KnowsUnexpired() bool {
 	_, last := l.MissingTxLists()

@@ -70,7 +70,7 @@ func beginsDay(parent block.Tip, b *block.Block) bool {
 	return isLaterDay && time.Until(b.Time()) < day
 }
 
-// beginSpan begins a new span after the last block of a snapshot. The argument after is the state after this block. The caller must hold
+// beginSpan begins a new span after the last block of a chain summary. The argument after is the state after this block. The caller must hold
 // commitLock.
 func (l *Ledger) beginSpan(s *chain.Snapshot, after *chain.State) error {
 	return l.addSpan(after, spanWrites(s, after))
@@ -104,8 +104,8 @@ func (l *Ledger) raiseFormat() error {
 	return l.db.spans.commit([]write{{[]byte(keyMeta), raised}})
 }
 
-// spanWrites returns the initial content of a span that begins after a snapshot's last block. After is the state after this block. With this
-// content, a ledger needs no earlier span to restore its state, and to give snapshots at later heights.
+// spanWrites returns the initial content of a span that begins after a chain summary's last block. After is the state after this block. With this
+// content, a ledger needs no earlier span to restore its state, and to give summaries at later heights.
 func spanWrites(s *chain.Snapshot, after *chain.State) []write {
 	parent := after.Tip
 	w := []write{
@@ -126,7 +126,7 @@ func spanWrites(s *chain.Snapshot, after *chain.State) []write {
 	return w
 }
 
-// historyNodes returns the nodes from which the history can be restored both before and after the last block of a snapshot.
+// historyNodes returns the nodes from which the history can be restored both before and after the last block of a chain summary.
 func historyNodes(roots []block.ID, after *chain.State) []block.HistoryNode {
 	if after.HistorySize() == 0 {
 		return nil
@@ -169,7 +169,7 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 		return true
 	case height <= tip.Height:
 		return false
-	case l.Base() > tip.Height: // it has only a snapshot
+	case l.Base() > tip.Height: // it has only a chain summary
 		return true
 	case l.isJoining.Load():
 		return height <= l.MaxSkip()
@@ -184,7 +184,7 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 	return float64(perBlock)*float64(height-tip.Height) >= float64(keep.Bytes) // the missing blocks would have taken all the space
 }
 
-// SetJoining sets whether the ledger has begun at a snapshot and not caught up since. Its blocks are then of no use unless the next ones
+// SetJoining sets whether the ledger has begun at a chain summary and not caught up since. Its blocks are then of no use unless the next ones
 // arrive, so MaySkipTo ignores Keep.
 func (l *Ledger) SetJoining(is bool) { l.isJoining.Store(is) }
 
@@ -194,8 +194,8 @@ func (l *Ledger) MaxSkip() uint64 { return l.retained.Load() - 1 } // without Re
 // ErrKeepsBlocks is matched if Install has changed nothing because MaySkipTo does not allow it.
 var ErrKeepsBlocks = errors.New("a chain summary needs an empty ledger")
 
-// Install makes a ledger continue the chain after the last block of a snapshot, if MaySkipTo allows it. It deletes all earlier blocks. After is
-// the state that chain.State.Join has returned for the snapshot. It must include the ledger's closing blocks, which the snapshot may omit.
+// Install makes a ledger continue the chain after the last block of a chain summary, if MaySkipTo allows it. It deletes all earlier blocks. After is
+// the state that chain.State.Join has returned for the summary. It must include the ledger's closing blocks, which the summary may omit.
 func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
 	l.pruneLock <- struct{}{}
 	defer func() { <-l.pruneLock }()

@@ -103,7 +103,7 @@ func (d *database) carriedBlock(height uint64) (c chain.Sealed, err error) {
 	return c, err
 }
 
-// withClosingBlocks returns a snapshot with all closing blocks of the state after it. A peer does not request closing blocks that its
+// withClosingBlocks returns a chain summary with all closing blocks of the state after it. A peer does not request closing blocks that its
 // ledger has, so these are added from the ledger.
 func (l *Ledger) withClosingBlocks(s *chain.Snapshot, after *chain.State) (*chain.Snapshot, error) {
 	heights := after.ChangedAt()

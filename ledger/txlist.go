@@ -8,7 +8,7 @@ import (
 	"grapevine/block"
 )
 
-// A peer needs the IDs of all unexpired transactions, or it would commit one of them again. If it begins at a snapshot with fewer than
+// A peer needs the IDs of all unexpired transactions, or it would commit one of them again. If it begins at a chain summary with fewer than
 // max_lifetime blocks above it, it must get these IDs from other peers, which may all have deleted the blocks. So a ledger keeps the
 // TxList of each block that it prunes, until the block's transactions have expired.
 

@@ -52,7 +52,7 @@ func (f *Fault) Unwrap() error { return ErrCorrupt }
 //   - that the indexes have the correct place of each block and each transaction;
 //   - that there are no other keys in the database.
 //
-// If the ledger was pruned or has joined at a snapshot, Verify begins at Base, with a snapshot that it verifies from the genesis. Of the
+// If the ledger was pruned or has joined at a chain summary, Verify begins at Base, with a summary that it verifies from the genesis. Of the
 // blocks below, it checks the headers that are still there.
 //
 // If progress is not nil, Verify calls it after each block.
@@ -172,7 +172,7 @@ func (v *verifier) add(b *block.Block, next *chain.State, target block.Tip) {
 	}
 }
 
-// join verifies the ledger's first block with a snapshot, since the blocks below it are missing.
+// join verifies the ledger's first block with a chain summary, since the blocks below it are missing.
 func (v *verifier) join(target block.Tip) error {
 	l := v.ledger
 	first := min(l.Base(), target.Height) // if there are no blocks yet, the tip is the block before the first one

@@ -9,7 +9,7 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// A peer whose chain begins at a snapshot can fetch older blocks. The driver names consecutive heights, and the engine fetches
+// A peer whose chain begins at a chain summary can fetch older blocks. The driver names consecutive heights, and the engine fetches
 // their blocks while it is not catching up. The driver commits these blocks in ascending order, in a store of their own.
 
 const (
@@ -22,7 +22,7 @@ const (
 	MaxBackfillBlocks = windowRanges * maxRangeBlocks
 )
 
-// backfill has the old blocks that the peer needs. If snapshot is not zero, the peer first needs the snapshot at this height.
+// backfill has the old blocks that the peer needs. If snapshot is not zero, the peer first needs the chain summary at this height.
 type backfill struct {
 	snapshot     uint64
 	tip          uint64         // height of the last committed block
@@ -34,7 +34,7 @@ type backfill struct {
 	waitingSince time.Time      // since when the engine has waited for neighbours without progress; zero: it does not wait for them
 }
 
-// BackfillSnapshot makes the engine request the snapshot at a height. Of the closing blocks, it needs at most the one at this height.
+// BackfillSnapshot makes the engine request the chain summary at a height. Of the closing blocks, it needs at most the one at this height.
 func (e *Engine) BackfillSnapshot(now time.Time, height uint64) {
 	e.beginBackfill(now, &backfill{snapshot: height})
 }
@@ -93,7 +93,7 @@ func (e *Engine) BackfillCommitted(now time.Time, height uint64) {
 // StopBackfill makes the engine fetch no more old blocks.
 func (e *Engine) StopBackfill() { e.backfill, e.stalled = nil, false }
 
-// OnBackfillSnapshot handles a valid snapshot, and reports whether it is the requested one.
+// OnBackfillSnapshot handles a valid chain summary, and reports whether it is the requested one.
 func (e *Engine) OnBackfillSnapshot(from wire.PeerID, requestID uint32, height uint64) bool {
 	b, n := e.backfill, e.peer(from)
 	if b == nil || b.snapshot != height || n == nil || n.request == nil || !n.request.expects(requestID, height) {
@@ -105,7 +105,7 @@ func (e *Engine) OnBackfillSnapshot(from wire.PeerID, requestID uint32, height u
 }
 
 // FirstBackfill returns the lowest height from which on neighbours can send old blocks, or zero if none can. Before the blocks, a neighbour has to
-// send the snapshot at the height below.
+// send the chain summary at the height below.
 func (e *Engine) FirstBackfill() (height uint64) {
 	for _, n := range e.peers {
 		first := n.base
@@ -178,7 +178,7 @@ func (e *Engine) keepSource(b *backfill, order []*neighbour) []*neighbour {
 	return slices.DeleteFunc(order, func(n *neighbour) bool { return n.id != b.source })
 }
 
-// requestOldSnapshot requests the snapshot at a height, unless it was requested already.
+// requestOldSnapshot requests the chain summary at a height, unless it was requested already.
 func (e *Engine) requestOldSnapshot(now time.Time, height uint64, open []*request) {
 	if len(open) > 0 {
 		return

@@ -9,21 +9,21 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// A valid snapshot can still strand a peer: a former orderer may have signed it, nobody may have the blocks above it, or it may omit a
-// renewal, which no header shows. So no single neighbour chooses the snapshot. The engine asks one after another until two have sent the same
-// last block, and takes the snapshot of that block with the most closing blocks.
+// A valid chain summary can still strand a peer: a former orderer may have signed it, nobody may have the blocks above it, or it may omit a
+// renewal, which no header shows. So no single neighbour chooses the summary. The engine asks one after another until two have sent the same
+// last block, and takes the summary of that block with the most closing blocks.
 
 const (
-	// comparedSnapshots is the least number of snapshots that are compared, if the peer has so many neighbours.
+	// comparedSnapshots is the least number of chain summaries that are compared, if the peer has so many neighbours.
 	comparedSnapshots = 3
 	// maxAskedToCompare is the maximum number of neighbours that are asked, so that silent ones cannot delay the peer for long.
 	maxAskedToCompare = 6
-	// compareWait is how long a peer whose snapshot is unconfirmed waits for more neighbours (a guess: the time to learn of other members, and to
+	// compareWait is how long a peer whose chain summary is unconfirmed waits for more neighbours (a guess: the time to learn of other members, and to
 	// connect to one).
 	compareWait = 2 * time.Second
 )
 
-// Offer describes a snapshot that a neighbour has sent in full, and that the driver has verified.
+// Offer describes a chain summary that a neighbour has sent in full, and that the driver has verified.
 type Offer struct {
 	Last     block.ID // of its last block
 	Rules    uint32   // the number of the rules that this block's header names
@@ -31,7 +31,7 @@ type Offer struct {
 	Lifetime uint64   // the number of blocks above it that the network's rules require
 }
 
-// comparison has the best snapshot so far.
+// comparison has the best chain summary so far.
 type comparison struct {
 	Offer
 	height      uint64
@@ -41,7 +41,7 @@ type comparison struct {
 	waitUntil   time.Time
 }
 
-// OnOffer handles the last page of a valid snapshot. It reports whether the driver has to keep the snapshot, in place of any earlier one. The
+// OnOffer handles the last page of a valid chain summary. It reports whether the driver has to keep the summary, in place of any earlier one. The
 // driver installs it when Progress.Installing is set.
 func (e *Engine) OnOffer(now time.Time, from wire.PeerID, requestID uint32, o Offer) (keep bool) {
 	n := e.acceptPage(now, from, requestID)
@@ -60,7 +60,7 @@ func (e *Engine) OnOffer(now time.Time, from wire.PeerID, requestID uint32, o Of
 		c, keep = &comparison{waitUntil: now.Add(compareWait)}, true
 	case last == block.Tip{Height: c.height, ID: c.Last}:
 		keep, c.isConfirmed = o.Closing > c.Closing, true
-	case !c.isConfirmed: // until two agree, later rules exclude more former orderers, and more peers have the blocks above a higher snapshot
+	case !c.isConfirmed: // until two agree, later rules exclude more former orderers, and more peers have the blocks above a higher chain summary
 		keep = isRepeated || o.Rules > c.Rules || o.Rules == c.Rules && last.Height > c.height && s.suffices(n)
 		c.isConfirmed = isRepeated
 	}
@@ -75,7 +75,7 @@ func (e *Engine) OnOffer(now time.Time, from wire.PeerID, requestID uint32, o Of
 
 // OnCompleteSnapshot is OnOffer for a driver that knows only the heights of the closing blocks. Unless renewable is set, it ends the search.
 //
-// Deprecated: Use OnOffer, with which a former orderer cannot choose the snapshot.
+// Deprecated: Use OnOffer, with which a former orderer cannot choose the chain summary.
 func (e *Engine) OnCompleteSnapshot(now time.Time, from wire.PeerID, requestID uint32, lifetime uint64, closing []uint64, renewable bool) (keep bool) {
 	if keep = e.OnOffer(now, from, requestID, Offer{Closing: len(closing), Lifetime: lifetime}); keep && !renewable {
 		e.snapshot.chooseBest()
@@ -86,7 +86,7 @@ func (e *Engine) OnCompleteSnapshot(now time.Time, from wire.PeerID, requestID u
 // chooseBest ends the search.
 func (s *snapshotSearch) chooseBest() { s.complete, s.requested = true, s.best.height }
 
-// compare requests another neighbour's snapshot, if possible at the greatest height of an earlier answer, or ends the search.
+// compare requests another neighbour's chain summary, if possible at the greatest height of an earlier answer, or ends the search.
 func (e *Engine) compare(now time.Time, s *snapshotSearch) {
 	c := s.best
 	if c.isConfirmed && len(c.seen) >= comparedSnapshots || len(c.asked) >= maxAskedToCompare {

@@ -63,7 +63,7 @@ func (e *Engine) isProgressing() bool {
 }
 
 // askable returns the neighbours that can be asked: preferred ones, then others, and then those that have left a request unfinished or sent
-// a snapshot, which may be of no use. Within each group they take turns, also on a new connection. No answer earns a better place.
+// a chain summary, which may be of no use. Within each group they take turns, also on a new connection. No answer earns a better place.
 func (e *Engine) askable() (order []*neighbour) {
 	for _, i := range e.rng.Perm(len(e.peers)) {
 		if n := e.peers[i]; n.canBeAsked() {

@@ -24,11 +24,11 @@ type Progress struct {
 	NextBlockLost bool
 	// Uncorroborated is set if this peer is behind according to a minority alone. Their claims may begin a search, but prove no failure.
 	Uncorroborated bool
-	// Joining is set while this peer looks for a snapshot at which its chain can begin, and fetches it. Snapshot is the snapshot's
+	// Joining is set while this peer looks for a chain summary at which its chain can begin, and fetches it. Snapshot is the summary's
 	// height, or zero if no neighbour has been asked yet.
 	Joining  bool
 	Snapshot uint64
-	// Installing is set when the driver has to install the snapshot that it keeps, and until it has done so.
+	// Installing is set when the driver has to install the chain summary that it keeps, and until it has done so.
 	Installing bool
 	// BackfillStalled is set when the engine has given up the last backfill, since no neighbour sends what it needs next.
 	BackfillStalled bool

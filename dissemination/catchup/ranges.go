@@ -104,7 +104,7 @@ func (e *Engine) send(now time.Time, n *neighbour, m *message.GetRange) {
 		id: m.RequestID, from: m.From, to: m.Upto, next: m.From, snapshot: m.Snapshot, txIDs: m.TxIDs, old: m.Upto <= e.tip, isSole: e.standing.isBehind,
 		sent: now, lastChunkAt: now, timeout: e.timeout, deadline: now.Add(e.timeout), checkAt: now.Add(maxHold),
 	}
-	if m.Snapshot { // the answer counts as one block, at the snapshot's height
+	if m.Snapshot { // the answer counts as one block, at the chain summary's height
 		n.request.from, n.request.next = m.Upto, m.Upto
 	}
 	e.effects.Send(n.id, m)

@@ -9,45 +9,45 @@ import (
 )
 
 // A peer whose chain is empty need not fetch all blocks. If the chains of its neighbours are long, or if none of them has
-// the first block any more, the peer begins its own chain at a snapshot: see chain.Snapshot. It then fetches only the
-// blocks above the snapshot, with ranges as usual.
+// the first block any more, the peer begins its own chain at a chain summary: see chain.Snapshot. It then fetches only the
+// blocks above the summary, with ranges as usual.
 //
 //	newcomer                              neighbour, whose tip is 1,000,000
-//	   │ GetRange(snapshot at 990,000) ─────────▶│
+//	   │ GetRange(summary at 990,000) ──────────▶│
 //	   │◀───────── closing blocks, header ───────│ verified by the driver, page by page
 //	   │ GetRange(990,001–990,032) ─────────────▶│
 //
 // The engine asks one neighbour at a time, and the next one if an answer is invalid or late. Only a neighbour's own failure discards its pages.
 // No other can continue them: they may omit a renewal, or be a fork by former orderers.
 
-// snapshotWait is how long a peer waits for a neighbour that can send a snapshot, before it fetches all blocks. It waits as
-// long before it takes a snapshot from a neighbour that can send neither enough blocks above it nor the transaction IDs below. In this time
+// snapshotWait is how long a peer waits for a neighbour that can send a chain summary, before it fetches all blocks. It waits as
+// long before it takes a summary from a neighbour that can send neither enough blocks above it nor the transaction IDs below. In this time
 // it connects to most of its neighbours. The wait is short compared with the time for a long chain (a guess).
 const snapshotWait = 5 * time.Second
 
-// snapshotSearch is the state of a peer whose chain is empty, and may begin at a snapshot.
+// snapshotSearch is the state of a peer whose chain is empty, and may begin at a chain summary.
 type snapshotSearch struct {
-	lifetime  uint64 // number of blocks that the peer needs above the snapshot
-	minHeight uint64 // minimum height of the snapshot
-	maxHeight uint64 // maximum height of the snapshot
+	lifetime  uint64 // number of blocks that the peer needs above the chain summary
+	minHeight uint64 // minimum height of the summary
+	maxHeight uint64 // maximum height of the summary
 
 	isNewBase bool // the chain is not empty: see NewBase
 
-	since     time.Time   // since when no neighbour can send a snapshot; zero: one can, or none is needed
+	since     time.Time   // since when no neighbour can send a chain summary; zero: one can, or none is needed
 	waiting   bool        // the search is under way
-	requested uint64      // height of the last requested snapshot; zero: none yet
-	best      *comparison // nil: no complete snapshot has arrived
-	complete  bool        // the driver is installing a snapshot
+	requested uint64      // height of the last requested summary; zero: none yet
+	best      *comparison // nil: no complete summary has arrived
+	complete  bool        // the driver is installing a summary
 }
 
 // pages describes the verified pages that a neighbour has sent. A request takes them from the neighbour, and a valid answer returns them.
 type pages struct {
 	search        *snapshotSearch // the search that they belong to; nil: there are none
-	height, after uint64          // of the snapshot, and of the last closing block
+	height, after uint64          // of the chain summary, and of the last closing block
 	delay         time.Duration   // how much longer they have taken than on a slow link
 }
 
-// AllowSnapshot allows a peer whose chain is empty to begin at a snapshot of at most maxHeight. Above it the peer needs
+// AllowSnapshot allows a peer whose chain is empty to begin at a chain summary of at most maxHeight. Above it the peer needs
 // lifetime blocks, since the transactions in these blocks can still be submitted again.
 func (e *Engine) AllowSnapshot(lifetime, maxHeight uint64) {
 	if e.tip == 0 {
@@ -55,13 +55,13 @@ func (e *Engine) AllowSnapshot(lifetime, maxHeight uint64) {
 	}
 }
 
-// NewBase makes a peer look for a snapshot above its chain, after all others have deleted the next block. It loses the blocks that it has. The
+// NewBase makes a peer look for a chain summary above its chain, after all others have deleted the next block. It loses the blocks that it has. The
 // arguments are those of AllowSnapshot. NewBase returns false if the peer is looking for one already.
 func (e *Engine) NewBase(now time.Time, lifetime, maxHeight uint64) (begun bool) {
 	return e.NewBaseBetween(now, lifetime, 0, maxHeight)
 }
 
-// NewBaseBetween is like NewBase, for a peer that may give up its blocks only for a snapshot of at least minHeight.
+// NewBaseBetween is like NewBase, for a peer that may give up its blocks only for a chain summary of at least minHeight.
 func (e *Engine) NewBaseBetween(now time.Time, lifetime, minHeight, maxHeight uint64) (begun bool) {
 	if e.snapshot != nil || e.tip == 0 {
 		return false
@@ -71,7 +71,7 @@ func (e *Engine) NewBaseBetween(now time.Time, lifetime, minHeight, maxHeight ui
 	return true
 }
 
-// SupportsSnapshots records that a neighbour can send snapshots.
+// SupportsSnapshots records that a neighbour can send chain summaries.
 func (e *Engine) SupportsSnapshots(now time.Time, p wire.PeerID) {
 	if n := e.peer(p); n != nil && !n.snapshots {
 		n.snapshots = true
@@ -80,15 +80,15 @@ func (e *Engine) SupportsSnapshots(now time.Time, p wire.PeerID) {
 }
 
 // IsDeadEnd reports whether a peer whose chain is empty has to ignore a neighbour's block, since the neighbour has deleted it and has
-// it only in memory. With that block the peer could no longer begin at a snapshot, and the neighbour cannot send all later ones.
+// it only in memory. With that block the peer could no longer begin at a chain summary, and the neighbour cannot send all later ones.
 func (e *Engine) IsDeadEnd(p wire.PeerID, height uint64) bool {
 	n := e.peer(p)
 	return e.snapshot != nil && e.tip == 0 && n != nil && n.base > height
 }
 
-// OnSnapshot handles a valid page of a snapshot, with the closing blocks up to height after. If the snapshot is complete, lifetime
+// OnSnapshot handles a valid page of a chain summary, with the closing blocks up to height after. If the summary is complete, lifetime
 // is the number of blocks above it that the network's rules require. OnSnapshot reports whether the driver has to install the
-// snapshot. The driver then calls Accepted or SnapshotFailed. For the last page, OnOffer is safer.
+// summary. The driver then calls Accepted or SnapshotFailed. For the last page, OnOffer is safer.
 func (e *Engine) OnSnapshot(now time.Time, from wire.PeerID, requestID uint32, after uint64, complete bool, lifetime uint64) (install bool) {
 	if complete {
 		return e.OnCompleteSnapshot(now, from, requestID, lifetime, nil, false)
@@ -108,7 +108,7 @@ func (n *neighbour) keepPages(now time.Time, r *request) {
 	}
 }
 
-// acceptPage records a valid page of a snapshot, and returns its sender. It returns nil if the page is not expected.
+// acceptPage records a valid page of a chain summary, and returns its sender. It returns nil if the page is not expected.
 func (e *Engine) acceptPage(now time.Time, from wire.PeerID, requestID uint32) *neighbour {
 	s, n := e.snapshot, e.peer(from)
 	if s == nil || s.complete || n == nil || n.request == nil || !n.request.expects(requestID, n.request.to) {
@@ -120,13 +120,13 @@ func (e *Engine) acceptPage(now time.Time, from wire.PeerID, requestID uint32) *
 	return n
 }
 
-// SnapshotFailed records that the peer cannot begin at a snapshot. It then fetches all blocks.
+// SnapshotFailed records that the peer cannot begin at a chain summary. It then fetches all blocks.
 func (e *Engine) SnapshotFailed(now time.Time) {
 	e.snapshot = nil
 	e.step(now)
 }
 
-// heightAt returns the height of the snapshot to request from a neighbour, or zero if the neighbour has none. If
+// heightAt returns the height of the chain summary to request from a neighbour, or zero if the neighbour has none. If
 // possible, the neighbour has lifetime blocks above it.
 func (s *snapshotSearch) heightAt(n *neighbour, lifetime uint64) uint64 {
 	lowest := max(n.base, s.minHeight)
@@ -137,7 +137,7 @@ func (s *snapshotSearch) heightAt(n *neighbour, lifetime uint64) uint64 {
 	return height
 }
 
-// stepSnapshot requests a snapshot if the peer needs one. It reports whether ranges must not be requested yet. A search for a new base rests
+// stepSnapshot requests a chain summary if the peer needs one. It reports whether ranges must not be requested yet. A search for a new base rests
 // on claims, so ranges go on beside it.
 func (e *Engine) stepSnapshot(now time.Time) bool {
 	s := e.snapshot
@@ -157,7 +157,7 @@ func (s *snapshotSearch) excludesRanges() bool {
 	return s != nil && s.waiting && (!s.isNewBase || s.complete)
 }
 
-// searchSnapshot is stepSnapshot for a peer that has no complete snapshot.
+// searchSnapshot is stepSnapshot for a peer that has no complete chain summary.
 func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 	if e.awaitsPage() {
 		return true
@@ -186,12 +186,12 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 	return mayWait
 }
 
-// suffices reports whether a neighbour can send the transaction IDs below its snapshot, or lifetime blocks above it.
+// suffices reports whether a neighbour can send the transaction IDs below its chain summary, or lifetime blocks above it.
 func (s *snapshotSearch) suffices(n *neighbour) bool {
 	return n.txIDs || s.heightAt(n, s.lifetime)+s.lifetime <= n.tip
 }
 
-// awaitsPage reports whether a request for a snapshot is under way, and has not timed out.
+// awaitsPage reports whether a request for a chain summary is under way, and has not timed out.
 func (e *Engine) awaitsPage() bool {
 	return slices.ContainsFunc(e.peers, func(n *neighbour) bool { return n.request != nil && n.request.snapshot && !n.request.late })
 }
@@ -199,7 +199,7 @@ func (e *Engine) awaitsPage() bool {
 // canBeAsked reports whether the neighbour has neither a request nor a penalty.
 func (n *neighbour) canBeAsked() bool { return n.request == nil && n.past().penaltyUntil.IsZero() }
 
-// needsSnapshot reports whether the neighbours' chains are so long that a snapshot saves at least half of the blocks, or
+// needsSnapshot reports whether the neighbours' chains are so long that a chain summary saves at least half of the blocks, or
 // whether no neighbour has the first block.
 func (e *Engine) needsSnapshot() bool {
 	var longest, firstBlock uint64
@@ -215,7 +215,7 @@ func (e *Engine) needsSnapshot() bool {
 	return longest > 2*e.snapshot.lifetime && e.snapshot.maxHeight > 0 || firstBlock > 1
 }
 
-// snapshotSource returns the neighbour to ask for a snapshot, or nil. It chooses at random, but preferred neighbours come first,
+// snapshotSource returns the neighbour to ask for a chain summary, or nil. It chooses at random, but preferred neighbours come first,
 // and before that those that can send the transaction IDs or enough blocks. A claim of more blocks would always win the choice.
 func (e *Engine) snapshotSource() (best *neighbour) {
 	s := e.snapshot
@@ -236,7 +236,7 @@ func (e *Engine) requestSnapshot(now time.Time, n *neighbour, p pages) {
 // MaxSnapshotPage is the requested size of the closing blocks in an answer. They may take twice as much.
 const MaxSnapshotPage = 1 << 20
 
-// snapshotDeadline returns when the peer stops waiting for a neighbour that can send a snapshot; the zero time means never.
+// snapshotDeadline returns when the peer stops waiting for a neighbour that can send a chain summary; the zero time means never.
 func (e *Engine) snapshotDeadline() time.Time {
 	switch s := e.snapshot; {
 	case s == nil || !s.waiting || s.complete || e.awaitsPage():

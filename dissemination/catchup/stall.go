@@ -10,7 +10,7 @@ import (
 // does not rely on the same claims.
 
 const (
-	// backfillPatience is how long the engine waits for the next old block, or for the snapshot below it. It is several times minPenalty, so
+	// backfillPatience is how long the engine waits for the next old block, or for the chain summary below it. It is several times minPenalty, so
 	// that a neighbour can fail and be asked again.
 	backfillPatience = 30 * time.Second
 	// doubtTime is how long FirstBackfill ignores the neighbours whose claims may have caused a stall (a guess).

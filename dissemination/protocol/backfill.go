@@ -6,7 +6,7 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// BackfillSnapshot requests the snapshot below old blocks: see catchup.Engine.BackfillSnapshot.
+// BackfillSnapshot requests the chain summary below old blocks: see catchup.Engine.BackfillSnapshot.
 func (p *Peer) BackfillSnapshot(now time.Time, height uint64) {
 	p.catchup.BackfillSnapshot(now, height)
 }
@@ -36,7 +36,7 @@ func (p *Peer) OldBlock(now time.Time, from wire.PeerID, requestID uint32, heigh
 	return p.catchup.OnBlock(now, from, requestID, height, size)
 }
 
-// OldSnapshot handles a valid snapshot, and reports whether it is the one below the old blocks.
+// OldSnapshot handles a valid chain summary, and reports whether it is the one below the old blocks.
 func (p *Peer) OldSnapshot(from wire.PeerID, requestID uint32, height uint64) bool {
 	return p.catchup.OnBackfillSnapshot(from, requestID, height)
 }

@@ -63,7 +63,7 @@ func (p *Peer) onAnnounce(now time.Time, from wire.PeerID, m *message.Announce, 
 	b := m.Block
 	p.catchup.PeerTip(now, from, p.leastTip(m))
 	if p.catchup.IsDeadEnd(from, b.Height) {
-		return // with this block, an empty ledger could no longer begin at a snapshot
+		return // with this block, an empty ledger could no longer begin at a chain summary
 	}
 
 	p.observe.Announced(p.believedHeight(m))

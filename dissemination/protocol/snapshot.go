@@ -8,12 +8,12 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// AllowSnapshot allows a peer whose chain is empty to begin at a snapshot: see catchup.Engine.AllowSnapshot.
+// AllowSnapshot allows a peer whose chain is empty to begin at a chain summary: see catchup.Engine.AllowSnapshot.
 func (p *Peer) AllowSnapshot(lifetime, maxHeight uint64) {
 	p.catchup.AllowSnapshot(lifetime, maxHeight)
 }
 
-// NewBase makes a peer look for a snapshot above its chain: see catchup.Engine.NewBase.
+// NewBase makes a peer look for a chain summary above its chain: see catchup.Engine.NewBase.
 func (p *Peer) NewBase(now time.Time, lifetime, maxHeight uint64) (begun bool) {
 	return !p.noCatchup && p.catchup.NewBase(now, lifetime, maxHeight)
 }
@@ -23,18 +23,18 @@ func (p *Peer) NewBaseBetween(now time.Time, lifetime, minHeight, maxHeight uint
 	return !p.noCatchup && p.catchup.NewBaseBetween(now, lifetime, minHeight, maxHeight)
 }
 
-// SupportsSnapshots records that a neighbour can send snapshots.
+// SupportsSnapshots records that a neighbour can send chain summaries.
 func (p *Peer) SupportsSnapshots(now time.Time, id wire.PeerID) {
 	p.catchup.SupportsSnapshots(now, id)
 }
 
-// SnapshotPage handles a valid page of a snapshot: see catchup.Engine.OnSnapshot. It reports whether the driver has to install the
-// snapshot. The driver then calls SnapshotInstalled or SnapshotFailed.
+// SnapshotPage handles a valid page of a chain summary: see catchup.Engine.OnSnapshot. It reports whether the driver has to install the
+// summary. The driver then calls SnapshotInstalled or SnapshotFailed.
 func (p *Peer) SnapshotPage(now time.Time, from wire.PeerID, requestID uint32, after uint64, complete bool, lifetime uint64) (install bool) {
 	return p.catchup.OnSnapshot(now, from, requestID, after, complete, lifetime)
 }
 
-// OfferSnapshot handles the last page of a valid snapshot: see catchup.Engine.OnOffer.
+// OfferSnapshot handles the last page of a valid chain summary: see catchup.Engine.OnOffer.
 func (p *Peer) OfferSnapshot(now time.Time, from wire.PeerID, requestID uint32, o catchup.Offer) (keep bool) {
 	return p.catchup.OnOffer(now, from, requestID, o)
 }
@@ -57,7 +57,7 @@ func (p *Peer) SnapshotInstalled(now time.Time, tip block.Tip) {
 	p.catchup.Accepted(now, tip.Height)
 }
 
-// SnapshotFailed records that the chain cannot begin at a snapshot.
+// SnapshotFailed records that the chain cannot begin at a chain summary.
 func (p *Peer) SnapshotFailed(now time.Time) {
 	p.catchup.SnapshotFailed(now)
 }

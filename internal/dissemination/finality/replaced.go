@@ -9,7 +9,7 @@ import (
 )
 
 // A peer that is behind cannot know whether the key that has halted it still orders. Since it appends nothing, it would never find out.
-// So it repeats its evidence, and neighbours that are beyond it answer with a snapshot, whose closing blocks the peer verifies without
+// So it repeats its evidence, and neighbours that are beyond it answer with a chain summary, whose closing blocks the peer verifies without
 // the blocks between them. The repetition also halts neighbours that were too far behind to judge the evidence.
 
 // RepeatInterval is the interval at which a halted peer repeats its evidence (a guess: short compared with an operator's reaction).
@@ -55,7 +55,7 @@ func isReplacedBy(s *chain.State, faulty *block.SignedHeader, r *chain.Rules) bo
 	return r.Number > faultRules(s, faulty) && !producer(faulty).areQuorum(r)
 }
 
-// Refutation returns the height of the snapshot which shows a halted neighbour that a chain has gone on after a faulty header, and the
+// Refutation returns the height of the chain summary which shows a halted neighbour that a chain has gone on after a faulty header, and the
 // number of the rules that this neighbour knows already. The height is 0 if the chain shows nothing like that.
 func (d Decisions) Refutation(s *chain.State, faulty *block.SignedHeader) (height uint64, known uint32) {
 	known = faultRules(s, faulty)
@@ -72,7 +72,7 @@ func (d Decisions) Refutation(s *chain.State, faulty *block.SignedHeader) (heigh
 	return 0, known
 }
 
-// OnRefutation handles a neighbour's verified snapshot, whose closing blocks are above the tip. Ahead is the state after it. The driver
+// OnRefutation handles a neighbour's verified chain summary, whose closing blocks are above the tip. Ahead is the state after it. The driver
 // must not be appending a block.
 //
 // An ordinary change of the orderer does not end a halt by itself: a thief can put the administrators' change into any branch. The new
@@ -94,7 +94,7 @@ func (c *Core) OnRefutation(s *chain.Snapshot, ahead *chain.State) {
 	}
 }
 
-// Advanced records that the ledger has got a closing block, or continues at a snapshot that ends with a header. A halted peer can get
+// Advanced records that the ledger has got a closing block, or continues at a chain summary that ends with a header. A halted peer can get
 // there if the block was being written when the evidence arrived, or if it had no ledger. The driver must not be appending a block.
 func (c *Core) Advanced(last *block.Header) {
 	f, state := c.halt.faulty, c.state()

@@ -235,7 +235,7 @@ func (c *Core) forgetHeight(height uint64) {
 }
 
 // Restart forgets the headers and seals above a tip, which were verified by other rules or belong to another branch.
-// The tip may be that of a snapshot. Producer has signed the block at the tip.
+// The tip may be that of a chain summary. Producer has signed the block at the tip.
 func (c *Core) Restart(tip uint64, producer block.PublicKey) {
 	c.tip = tip
 	c.claims = nil
@@ -250,7 +250,7 @@ func (c *Core) Restart(tip uint64, producer block.PublicKey) {
 	heights := slices.Collect(maps.Keys(c.heights))
 	heights = slices.AppendSeq(heights, maps.Keys(c.final))
 	for _, height := range heights {
-		isTooOld := height+keptHeights <= tip // after the leap to a snapshot
+		isTooOld := height+keptHeights <= tip // after the leap to a chain summary
 		if height > tip || isTooOld {
 			c.forgetHeight(height)
 		}

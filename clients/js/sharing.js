@@ -19,7 +19,7 @@ const statusWait = 1000; // ms for which calls wait for the status that another 
  * @typedef {{calls: Set<Call>, bytes: number, controller: AbortController, verdicts: Promise<Map<Call, Json>>}} SharedRequest
  */
 
-/** @template {{tx: Uint8Array}} Call */
+/** @template {{tx: Uint8Array, id: string}} Call */
 export class Sharing {
   #send;
   #running = 0;
@@ -52,7 +52,7 @@ export class Sharing {
 
   /** @param {Call} call @param {AbortSignal} [signal] */
   async #share(call, signal) {
-    if (!this.#gathering || this.#gathering.bytes + call.tx.length > maxSharedBytes) this.#gathering = this.#newRequest();
+    if (!this.#gathering || !this.#mayJoin(this.#gathering, call)) this.#gathering = this.#newRequest();
     const request = this.#gathering;
     request.calls.add(call);
     request.bytes += call.tx.length;
@@ -65,6 +65,13 @@ export class Sharing {
       const isAbandoned = request.calls.size === 0 && request !== this.#gathering;
       if (isAbandoned) request.controller.abort();
     }
+  }
+
+  /** @param {SharedRequest<Call>} request @param {Call} call */
+  #mayJoin(request, call) {
+    // A peer of 0.6.0 may refuse the second copy in a request, and commit the first.
+    const isRepeated = [...request.calls].some((other) => other.id === call.id);
+    return !isRepeated && request.bytes + call.tx.length <= maxSharedBytes;
   }
 
   #newRequest() {

@@ -67,6 +67,11 @@ class _Request:
     verdicts: dict[Submission, Json] = field(default_factory=dict)
     error: Exception | None = None
 
+    def may_take(self, submission: Submission) -> bool:
+        # A peer of 0.6.0 may refuse the second copy in a request, and commit the first.
+        is_repeated = any(other.id == submission.id for other in self.deadlines)
+        return not is_repeated and self.size + len(submission.tx) <= _MAX_SHARED_BYTES
+
 
 class Sharing:
     """The submissions to one peer."""
@@ -98,7 +103,7 @@ class Sharing:
             if is_lone or size > _MAX_SHARED_BYTES / 2:
                 return None
 
-            if not request or request.size + size > _MAX_SHARED_BYTES:
+            if not request or not request.may_take(submission):
                 request = _Request()
                 timer = threading.Timer(min(max(self._running, 1) * _GATHER_STEP, _MAX_GATHER), self._run, [request])
                 timer.daemon = True

@@ -38,6 +38,10 @@ type sharedRequest struct {
 	cancel context.CancelCauseFunc // nil: it is not sent yet
 }
 
+func (r *sharedRequest) has(tx *block.Tx) bool {
+	return slices.ContainsFunc(r.calls, func(c *sharedCall) bool { return c.tx.ID() == tx.ID() })
+}
+
 type sharedCall struct {
 	tx    *block.Tx
 	reply chan reply // has room for it
@@ -86,7 +90,7 @@ func (s *sharing) join(call *sharedCall, wait time.Duration) *sharedRequest {
 	}
 
 	fits := r != nil && r.wait == wait && r.bytes+size <= maxSharedBytes
-	if !fits {
+	if !fits || r.has(call.tx) { // a peer of 0.6.0 may refuse the second copy in a request, and commit the first
 		r = &sharedRequest{wait: wait}
 		s.gathering = r
 		time.AfterFunc(min(time.Duration(max(s.running, 1))*gatherStep, maxGather), func() { s.run(r) })

@@ -46,10 +46,10 @@ func TestCallsJoinAndLeaveSharedRequests(t *testing.T) {
 				}
 			}}
 
-			tx := block.TxFields{Payload: make([]byte, 1024-block.TxOverhead)}.WithSignature(block.Signature{})
 			start := time.Now()
 			var calls sync.WaitGroup
 			for i, want := range c.calls {
+				tx := block.TxFields{Nonce: uint64(i), Payload: make([]byte, 1024-block.TxOverhead)}.WithSignature(block.Signature{})
 				calls.Go(func() {
 					ctx, cancel := context.WithTimeout(t.Context(), want.timeout)
 					defer cancel()

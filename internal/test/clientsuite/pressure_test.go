@@ -17,11 +17,17 @@ import (
 	"grapevine/node"
 )
 
-// connectToMember starts a member of the first network, and makes it the client's only peer. The patience is in seconds.
+// addMember starts a member of the first network, and waits until it has caught up.
+func (w *world) addMember(t *testing.T, cfg node.Config) *peer {
+	cfg.Key, cfg.Genesis, cfg.Bootstrap = sig.Generate(), w.plain.cfg.Genesis, w.plain.Addrs()
+	p := launch(t, cfg)
+	testkit.Wait(t, "the member is ready", func() bool { return p.Ready() == nil && p.Tip() == w.plain.Tip() })
+	return p
+}
+
+// connectToMember makes a new member the client's only peer. The patience is in seconds.
 func (s *submitter) connectToMember(cfg node.Config, patience float64) *peer {
-	cfg.Key, cfg.Genesis, cfg.Bootstrap = sig.Generate(), s.world.plain.cfg.Genesis, s.world.plain.Addrs()
-	p := launch(s.T, cfg)
-	testkit.Wait(s.T, "the member is ready", func() bool { return p.Ready() == nil && p.Tip() == s.world.plain.Tip() })
+	p := s.world.addMember(s.T, cfg)
 
 	options := testkit.Must(json.Marshal(map[string]any{"key": s.world.path("client.key"), "patience": patience}))
 	s.call(request{Call: "new", Peers: []string{p.APIAddr()}, Options: options, Slack: hang.Seconds()})
@@ -121,18 +127,21 @@ func (r *countingRegister) Check(_ context.Context, txs []*block.Tx) ([]app.Resu
 	return results, nil
 }
 
-// sameTransaction submits each transaction twice concurrently. Both calls must succeed.
 func (s *submitter) sameTransaction() {
-	p := s.connectToMember(node.Config{App: &countingRegister{register: register{values: map[string][]byte{}}}}, hang.Seconds())
+	s.connectToMember(node.Config{App: &countingRegister{register: register{values: map[string][]byte{}}}}, hang.Seconds())
+	s.commitEachTwice()
+}
 
-	var calls sync.WaitGroup
-	for _, payload := range s.payloads(make([]string, 20)...) {
-		tx := p.NewTx(s.world.key, []byte(payload))
-		for range 2 {
-			calls.Go(func() { s.check(payload, s.call(request{Call: "commit", Tx: tx.Bytes()}), "ok") })
-		}
+// The libraries send no such request, but other clients may.
+func TestLargePeerChecksARepetitionInARequestOnce(t *testing.T) {
+	w := newWorld(t)
+	p := w.addMember(t, node.Config{App: &countingRegister{register: register{values: map[string][]byte{}}}})
+
+	tx := p.NewTx(w.key, []byte("a=1"))
+	verdicts, err := p.Submit(patient(t), []*block.Tx{tx, testkit.Must(block.DecodeTx(tx.Bytes()))})
+	if err != nil || verdicts[0].Err != nil || verdicts[1].Err != nil {
+		t.Errorf("got %v, %v, want no refusal", verdicts, err)
 	}
-	calls.Wait()
 }
 
 func TestLargeRequestsThatAPeerTakesInPart(t *testing.T) {

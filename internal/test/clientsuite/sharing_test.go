@@ -132,6 +132,35 @@ func (s *submitter) ownOutcomes() {
 	s.untilShared(&isMet, func() { s.submitEach(slices.Repeat([]string{"even", "odd"}, 10)...) })
 }
 
+// repeatedTransaction commits each transaction twice concurrently. A peer of 0.6.0 may refuse the second copy in one request.
+func (s *submitter) repeatedTransaction() {
+	var isMet atomic.Bool
+	s.connect(func(_ exchange, txs []*block.Tx) bool {
+		ids := map[block.ID]bool{}
+		for _, t := range txs {
+			ids[t.ID()] = true
+		}
+		if len(ids) < len(txs) {
+			s.Errorf("a request has %d transactions, of which %d differ", len(txs), len(ids))
+		}
+		isMet.CompareAndSwap(false, len(txs) > 1)
+		return false
+	})
+	s.untilShared(&isMet, s.commitEachTwice)
+}
+
+// commitEachTwice commits new transactions, each in two concurrent calls. All calls must succeed.
+func (s *submitter) commitEachTwice() {
+	var calls sync.WaitGroup
+	for _, payload := range s.payloads(make([]string, 20)...) {
+		tx := s.world.plain.NewTx(s.world.key, []byte(payload))
+		for range 2 {
+			calls.Go(func() { s.check(payload, s.call(request{Call: "commit", Tx: tx.Bytes()}), "ok") })
+		}
+	}
+	calls.Wait()
+}
+
 func (s *submitter) lostAnswer() {
 	var isMet atomic.Bool
 	s.connect(func(_ exchange, txs []*block.Tx) bool {
@@ -259,6 +288,7 @@ func TestLargeRequestsWithSeveralTransactions(t *testing.T) {
 	for language, d := range startDrivers(t) {
 		for name, play := range map[string]func(*submitter){
 			"each call has its own outcome":         (*submitter).ownOutcomes,
+			"a repetition goes apart":               (*submitter).repeatedTransaction,
 			"each call has its own time-out":        (*submitter).ownTimeouts,
 			"a shared answer is lost":               (*submitter).lostAnswer,
 			"a proxy refuses shared requests":       (*submitter).smallProxy,

@@ -33,7 +33,7 @@ func (v *chainView) maxSnapshot() uint64 {
 
 // beginAnew makes this peer look for a chain summary at which it can continue, if the ledger need not keep the blocks that it has. First is the height of the
 // neighbours' oldest block, and the summary is as far above the tip as the ledger requires.
-// It returns false if the peer may not do that, or if it is looking already and no neighbour can send a summary.
+// It returns false if the peer may not skip to a summary, or if a search is running and no neighbour can send one.
 func (l *loop) beginAnew(first uint64) bool {
 	ledger, now := l.cfg.Ledger, time.Now()
 	highest := min(max(l.view.progress.Load().Claimed, first), l.view.maxSnapshot(), ledger.MaxSkip())

@@ -105,9 +105,9 @@ func (l *Ledger) RulesBelow(height uint64) (*chain.State, error) {
 	return state, err
 }
 
-// StartBackfill begins to backfill the span that begins after a chain summary's last block. After is the state that chain.State.Join has returned for
-// the summary. The summary may omit the first closing blocks, which the ledger has. If both are nil, the span begins with the chain's first
-// block.
+// StartBackfill creates a span for the old blocks that follow a chain summary. The argument after is the state that
+// chain.State.Join has returned for the summary. The summary may omit the first closing blocks, which the ledger has. If both
+// arguments are nil, the span begins with the chain's first block.
 func (l *Ledger) StartBackfill(s *chain.Snapshot, after *chain.State) (*Backfill, error) {
 	first := l.FirstHeight()
 	content := []write{{[]byte(keyMeta), metaValue(l.network(), spansVersion)}}

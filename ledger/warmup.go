@@ -125,7 +125,8 @@ type expiryScan struct {
 	buf         []byte // holds each body in turn, which spares the garbage collector
 }
 
-// read returns those transactions of a block. They are valid until the next call.
+// read returns a block's transactions whose expiry height is at least leastExpiry. They point into buf, so they are valid
+// only until the next call.
 func (s *expiryScan) read(r reader, height uint64) (txs []*block.Tx, err error) {
 	h, err := s.db.readHeader(r, height)
 	if err != nil {

@@ -47,8 +47,8 @@ type pages struct {
 	delay         time.Duration   // how much longer they have taken than on a slow link
 }
 
-// AllowSnapshot allows a peer whose chain is empty to begin at a chain summary of at most maxHeight. Above it the peer needs
-// lifetime blocks, since the transactions in these blocks can still be submitted again.
+// AllowSnapshot allows a peer with an empty ledger to bootstrap from a chain summary, at a height of at most maxHeight.
+// Lifetime is the number of recent blocks that the peer needs for replay protection, since their transactions have not expired.
 func (e *Engine) AllowSnapshot(lifetime, maxHeight uint64) {
 	if e.tip == 0 {
 		e.snapshot = &snapshotSearch{lifetime: lifetime, maxHeight: maxHeight}

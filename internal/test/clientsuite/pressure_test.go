@@ -132,7 +132,7 @@ func (s *submitter) sameTransaction() {
 	s.commitEachTwice()
 }
 
-// The libraries send no such request, but other clients may.
+// A request may contain the same transaction twice. Our client libraries avoid that, but other clients need not.
 func TestLargePeerChecksARepetitionInARequestOnce(t *testing.T) {
 	w := newWorld(t)
 	p := w.addMember(t, node.Config{App: &countingRegister{register: register{values: map[string][]byte{}}}})

@@ -108,6 +108,23 @@ func (p *lanePieces) overdue() []fec.Out[[]byte] {
 	return p.sender.Tick(time.Now())
 }
 
+// pieceGap is the pause between the pieces of a message. quic-go puts all waiting datagrams into one packet, whose loss would take
+// the parity too. Pieces still meet behind a full congestion window, but to wait for room there delays more than it saves.
+const pieceGap = 200 * time.Microsecond
+
+// sendPieces sends the pieces of a message, each in a packet of its own.
+func (l *link) sendPieces(lane wire.Lane, pieces [][]byte) error {
+	for i, piece := range pieces {
+		if i > 0 {
+			time.Sleep(pieceGap)
+		}
+		if err := l.sendDatagram(lane, piece); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // sendDatagram sends a datagram of a lane. It blocks while the connection has a backlog of them.
 func (l *link) sendDatagram(lane wire.Lane, b []byte) error {
 	l.host.metrics.bytesOut[lane].Add(float64(len(b)))

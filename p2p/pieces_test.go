@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/internal/p2p/fec"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -105,6 +106,30 @@ func TestUrgentMessagesDoNotWaitForLostPackets(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A vote is so small that all its pieces fit into one packet. Parity helps only if they do not share one.
+func TestSmallUrgentMessagesDoNotWaitForLostPackets(t *testing.T) {
+	testkit.Slow(t)
+	inBubble(t, func(t *testing.T, p *packets) {
+		a, b := lossyPair(t, p, 0.05, versionHigh)
+		lateMessages(t, a, b) // the sender measures the loss
+
+		before, late := count(b.history(), "txs"), 0
+		for i := range 1000 {
+			a.SendUrgent(b.ID(), wire.Txs, fmt.Appendf(nil, "%200d", i))
+			time.Sleep(40 * time.Millisecond)
+			if count(b.history(), "txs") <= before+i {
+				late++
+			}
+			time.Sleep(60 * time.Millisecond)
+		}
+
+		t.Logf("%d of 1,000 messages were late", late)
+		if late > 15 {
+			t.Error("want at most 15: without parity about 50 are")
+		}
+	})
 }
 
 func TestMalformedDatagramEndsTheConnection(t *testing.T) {

@@ -61,9 +61,9 @@ func TestLargeMeshCarriesHeavyLoads(t *testing.T) {
 	}
 }
 
-// Each connection carries about 1 Mbit/s under this loss, so the origin needs all of its five relays.
+// Each connection carries less than 1 Mbit/s under this loss, so the origin needs all of its five relays.
 func TestLargeLossyLinksKeepTheirRelays(t *testing.T) {
-	s := underLoad(t, 0.08)
+	s := underLoad(t, 0.07)
 	s.Peers = 7
 	s.Link.Loss = 0.01
 	s.Load.TxPeers = []int{4}

@@ -43,6 +43,7 @@ func TestWrongUsage(t *testing.T) {
 		{"nonsense"}, {"run", "--world", "moon"}, {"run", "--peers", "1"}, {"run", "--protocol", "none"}, {"run", "a", "b"},
 		{"survey", "--class", "odd"}, {"survey", "--duration", "2m"}, {"survey", "--print", "1", "-o", "json"},
 		{"list", "x"}, {"bench", "x"}, {"bench", "--fast"},
+		{"bench", "--candidate", "lab"}, {"bench", "--against", "lab", "--update"},
 		{"bench", "--rate", "9"}, {"bench", "--throughput", "--quick"}, {"bench", "--throughput", "--rate", "0"}, {"bench", "--throughput", "--size", "3"},
 		{"bench", "--throughput", "--shape", "round"}, {"bench", "--throughput", "--shape", "restarted"}, {"bench", "--throughput", "--baseline", "peer"},
 		{"bench", "--throughput", "--pairs", "3"}, {"bench", "--throughput", "--secure"}, {"bench", "--throughput", "--orderers", "4", "--ordering", "paxos"},

@@ -118,9 +118,11 @@ version=$(version)
 export SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
 if $trial; then
 	chosen=("$(go env GOOS | sed s/darwin/macos/)-$(go env GOARCH)") version+=.trial compression=1
+	trims_paths=false # so that it shares the build cache with plain go commands
 else # nothing of this machine's settings may be in what is built
 	export CGO_ENABLED=0 GOFLAGS='' GOEXPERIMENT='' GOAMD64=v1 GOARM64=v8.0 GOWORK=off
 	compression=9
+	trims_paths=true
 fi
 work=$(mktemp -d)
 trap 'rm -rf -- "$work"' EXIT
@@ -128,7 +130,7 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 
 build() { # into a directory, for the GOOS and GOARCH that are set
-	go build -trimpath -buildvcs=true -ldflags='-s -w' -o "$1/" ./cmd/peer ./cmd/lab
+	go build -trimpath=$trims_paths -buildvcs=true -ldflags='-s -w' -o "$1/" ./cmd/peer ./cmd/lab
 }
 
 # documents puts the README and docs/ into a directory, with what they link to.

@@ -63,6 +63,8 @@ func TestScriptsCheckFirst(t *testing.T) {
 		{"soak.sh", "--ledger x", "not x"},
 		{"soak.sh", "--scenarios x", "not x"},
 		{"soak.sh", "x", "unknown argument x"},
+		{"test.sh", "quick", "there is no step quick"},
+		{"test.sh", "--changed no-such-branch", "want a revision"},
 		{"generate.sh", "x", "unknown argument x"},
 		{"screenshot.sh", "--x", "unknown argument --x"},
 		{"package.sh", "linux-x86", "there is no target linux-x86: want linux-amd64"},
@@ -100,7 +102,7 @@ func TestScriptsAvoidWhatBash3Lacks(t *testing.T) {
 	const dir = "../../scripts"
 	filledBeforeUse := []string{"package.sh chosen", "package.sh made"}
 
-	for _, path := range append(testkit.Must(dirglob.Match(dir, "*.sh")), dir+"/lint/run.sh") {
+	for _, path := range append(testkit.Must(dirglob.Match(dir, "*.sh")), dir+"/lint/run.sh", dir+"/suite/steps.sh") {
 		name := filepath.Base(path)
 		if name == "companies.sh" { // it needs Linux's namespaces
 			continue

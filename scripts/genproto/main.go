@@ -99,6 +99,11 @@ func generate(ctx context.Context, plugin string, request *pluginpb.CodeGenerato
 	}
 	for _, f := range response.File {
 		path := filepath.FromSlash(f.GetName())
+		present, _ := os.ReadFile(path) // a missing file is written
+		if string(present) == f.GetContent() {
+			continue // a compiler may be reading it
+		}
+
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			return err
 		}

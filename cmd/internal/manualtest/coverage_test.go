@@ -11,7 +11,7 @@ import (
 
 // runElsewhere lists the pages and sections whose commands another test runs, with the file and the name of that test.
 var runElsewhere = map[string]struct{ file, test string }{
-	"README.md#grapevine": {"scripts/test.sh", "scripts/demo.sh"},
+	"README.md#grapevine": {"scripts/suite/steps.sh", "scripts/demo.sh"},
 	"docs/streams.md":     {"cmd/peer/clients_test.go", "func TestClients("},
 	"docs/clients.md":     {"cmd/peer/clients_test.go", "func TestClients("},
 }

@@ -47,6 +47,7 @@ func TestLargeRulesOfARunningNetwork(t *testing.T) {
 	carol.until(t, "it answers", func(bool, string) bool { return true })
 	propose("--admit", carol.id(t))
 	carol.neighbours(t, "2")
+	awaitAgreement(t, alice, bob, carol) // carol learns of her admission from its block
 	submit(carol, "from carol").Want(t, cli.ExitOK)
 
 	large := strings.Repeat("x", 2000)

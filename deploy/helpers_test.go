@@ -15,7 +15,7 @@ import (
 )
 
 // hang is how long tests wait for what must happen.
-const hang = testkit.Deadline
+const hang = testkit.LongDeadline
 
 // prepared returns the directory in which test.sh has put what the tests need. Without test.sh it skips the test.
 func prepared(t *testing.T) string {

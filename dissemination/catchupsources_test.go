@@ -219,8 +219,7 @@ func catchUpBesidePadding(t *testing.T, top uint64, hold time.Duration) (took ti
 }
 
 // Bytes that never become a block must not earn a neighbour the first place among those that are asked.
-func TestLargePaddedAnswersDoNotSlowCatchUp(t *testing.T) { compareWithPadding(t, 300) }
-func TestSoakPaddedAnswersDoNotSlowCatchUp(t *testing.T)  { compareWithPadding(t, 1000) }
+func TestSoakPaddedAnswersDoNotSlowCatchUp(t *testing.T) { compareWithPadding(t, 1000) }
 
 func compareWithPadding(t *testing.T, blocks uint64) {
 	alone := catchUpBesidePadding(t, blocks, 0)

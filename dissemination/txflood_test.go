@@ -12,6 +12,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/test/testkit"
 	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -19,7 +20,6 @@ import (
 
 // floodWay is a way in which a member's transactions reach the orderer through honest peers.
 type floodWay struct {
-	isSmall  bool // the pools, the blocks and the flood have a fifth of the usual size
 	isSparse bool // the network is no full mesh, and the honest clients' transactions take the same relays
 	payload  int  // the size of the honest clients' payloads
 	send     func(faulty, relay, orderer *member, txs []*block.Tx)
@@ -31,10 +31,6 @@ func routeFlood(faulty, relay, orderer *member, txs []*block.Tx) {
 
 // One member floods with transactions of fresh keys, at twice the rate of the chain. Whichever way they take, they do not take the
 // shares of the honest peers that pass them on.
-func TestLargeRoutedFloodTakesOneShare(t *testing.T) {
-	runFlood(t, floodWay{isSmall: true, send: routeFlood})
-}
-
 func TestSoakFloodTakesOneShareOnEveryWay(t *testing.T) {
 	for name, way := range map[string]floodWay{
 		"routed":                     {send: routeFlood},
@@ -76,9 +72,10 @@ func (c *cluster) addRelays(orderer *member, isSparse bool) (relays, origins []*
 }
 
 func runFlood(t *testing.T, way floodWay) {
-	scale := 5
-	if way.isSmall {
-		scale = 1
+	// The sources of a sparse network need larger blocks to get their turns.
+	scale := 1
+	if way.isSparse || testkit.IsCampaign() {
+		scale = 5
 	}
 	poolMax := 1000 * scale
 	runCluster(t, poolMax, func(c *cluster) {

@@ -17,8 +17,7 @@ import (
 	"grapevine/node"
 )
 
-func TestLargeSequenceNumbersNeedNotWait(t *testing.T) { sendInSequence(t, 60) }
-func TestSoakSequenceNumbersNeedNotWait(t *testing.T)  { sendInSequence(t, 1000) }
+func TestSoakSequenceNumbersNeedNotWait(t *testing.T) { sendInSequence(t, 1000) }
 
 // One account sends transactions to each of four orderers in turn, and waits for no block. Execution lags behind the ledger.
 func sendInSequence(t *testing.T, count int) {

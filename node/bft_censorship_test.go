@@ -90,7 +90,7 @@ func removeLeaderBehindBacklog(t *testing.T, backlog, copies int) {
 		wrapped = append(wrapped, sig.NewKey([32]byte{67, byte(i)}).SignTx(w.genesis.ID(), change.TxFields))
 	}
 	push(wrapped...)
-	for ; f.cfg.State().Rules().Number == 0 && time.Since(begin) < testkit.Deadline; time.Sleep(20 * time.Millisecond) {
+	for ; f.cfg.State().Rules().Number == 0 && time.Since(begin) < testkit.LongDeadline; time.Sleep(20 * time.Millisecond) {
 		lead()
 	}
 	took := time.Since(begin)
@@ -204,7 +204,7 @@ func wantCommitBesideAFullPool(t *testing.T, poolTxs int, sender sig.Key) {
 			if i == 0 {
 				w.submit(order[1], tx)
 			}
-			if time.Sleep(100 * time.Microsecond); time.Since(begin) > testkit.Deadline {
+			if time.Sleep(100 * time.Microsecond); time.Since(begin) > testkit.LongDeadline {
 				t.Fatal("the transaction is left out")
 			}
 		}

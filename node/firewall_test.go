@@ -145,20 +145,25 @@ func onlyDialOut(t *testing.T, admission string, seenFromInside float64) {
 	})
 }
 
-// All ledgers get all of 500 transactions a second while half of 30 members only dial out. The test logs the latencies for docs/network.md.
+// All ledgers get all of 500 transactions a second while half of the members only dial out.
 func TestSoakLatencyBehindFirewalls(t *testing.T) {
+	nodes, txs := 12, 500
+	if testkit.IsCampaign() {
+		nodes, txs = 30, 3000
+	}
+
 	for orderers, admission := range map[int]string{1: "open", 4: "list"} {
 		p99 := map[int]time.Duration{}
-		for _, reachable := range []int{30, 15} {
+		for _, reachable := range []int{nodes, nodes / 2} {
 			synctest.Test(t, func(t *testing.T) {
-				w := newFirewallNetwork(t, 30, reachable, orderers, admission)
+				w := newFirewallNetwork(t, nodes, reachable, orderers, admission)
 				defer w.stop()
 				time.Sleep(firewallMemory) // virtual
-				w.p99(30, 50*time.Millisecond)
-				p99[reachable] = w.p99(3000, 2*time.Millisecond)
+				w.p99(nodes, 50*time.Millisecond)
+				p99[reachable] = w.p99(txs, 2*time.Millisecond)
 			})
 		}
-		t.Logf("%d orderers, admission %s, 500 tx/s: p99 %v, and %v with 15 of 30 members behind firewalls", orderers, admission, p99[30], p99[15])
-		testkit.AtMost(t, "factor by which firewalls raise the p99", p99[15].Seconds()/p99[30].Seconds(), 1.5)
+		t.Logf("%d orderers, admission %s, 500 tx/s: p99 %v, and %v with half of the members behind firewalls", orderers, admission, p99[nodes], p99[nodes/2])
+		testkit.AtMost(t, "factor by which firewalls raise the p99", p99[nodes/2].Seconds()/p99[nodes].Seconds(), 1.5)
 	}
 }

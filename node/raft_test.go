@@ -144,8 +144,7 @@ func newNetworkOnLinks(t *testing.T, nodes, bitsPerSecond int, o genesis.Orderin
 
 // The leader is cut off while transactions arrive, and comes back later. Another orderer leads, and all transactions are committed
 // once.
-func TestLargeLeaderIsCutOff(t *testing.T) { cutLeadersOff(t, 1) }
-func TestSoakLeaderIsCutOff(t *testing.T)  { cutLeadersOff(t, 3) }
+func TestSoakLeaderIsCutOff(t *testing.T) { cutLeadersOff(t, 3) }
 
 func cutLeadersOff(t *testing.T, times int) {
 	synctest.Test(t, func(t *testing.T) {

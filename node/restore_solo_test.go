@@ -102,8 +102,7 @@ func TestLargeRestoredOrdererBackup(t *testing.T) {
 
 // An orderer restored from an old backup can reach only one peer, which has lost its ledger. The backup contains the
 // addresses of the other peers, and the orderer signs nothing until most of them have answered.
-func TestLargeRestoredOrdererNeedsMajority(t *testing.T) { restoredWithoutMajority(t, 30*time.Second) }
-func TestSoakRestoredOrdererNeedsMajority(t *testing.T)  { restoredWithoutMajority(t, 5*time.Minute) }
+func TestSoakRestoredOrdererNeedsMajority(t *testing.T) { restoredWithoutMajority(t, 5*time.Minute) }
 
 func restoredWithoutMajority(t *testing.T, outage time.Duration) {
 	synctest.Test(t, func(t *testing.T) {

@@ -164,12 +164,12 @@ type writerRemoval struct {
 	duration time.Duration // of the load; the removal is in its middle
 }
 
-func TestLargeWriterIsRemovedUnderLoad(t *testing.T) {
-	writerRemoval{nodes: 5, writers: 2, rate: 100, duration: 600 * time.Millisecond}.runWithEachOrdering(t)
-}
-
 func TestSoakWriterIsRemovedUnderLoad(t *testing.T) {
-	writerRemoval{nodes: 20, writers: genesis.MaxWriters, rate: 500, duration: 6 * time.Second}.runWithEachOrdering(t)
+	r := writerRemoval{nodes: 5, writers: genesis.MaxWriters, rate: 100, duration: 600 * time.Millisecond}
+	if testkit.IsCampaign() {
+		r.nodes, r.rate, r.duration = 20, 500, 6*time.Second
+	}
+	r.runWithEachOrdering(t)
 }
 
 func (r writerRemoval) runWithEachOrdering(t *testing.T) {

@@ -24,9 +24,6 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// hang is the time-out of tests with real sockets. It is long, so that only a test that hangs fails.
-const hang = testkit.Deadline
-
 func testKey(i int) sig.Key { return sig.NewKey(sha256.Sum256([]byte{byte(i), byte(i >> 8)})) }
 
 func testGenesis(t testing.TB, name string, admitted ...string) *genesis.Genesis {
@@ -107,7 +104,7 @@ func (r *recorder) history() []seen {
 // await returns once cond holds for the recorded calls, or fails the test.
 func (r *recorder) await(t testing.TB, what string, cond func([]seen) bool) {
 	t.Helper()
-	timeout := time.After(hang)
+	timeout := time.After(testkit.Deadline())
 	for {
 		r.lock.Lock()
 		ok, changed := cond(r.all), r.changed
@@ -183,7 +180,7 @@ func (l *logs) awaitLine(t testing.TB, words ...string) {
 // await waits for a line that satisfies cond, and returns the whole log.
 func (l *logs) await(t testing.TB, what string, so func(line string) bool) string {
 	t.Helper()
-	timeout := time.After(hang)
+	timeout := time.After(testkit.Deadline())
 	for {
 		l.mu.Lock()
 		text, changed := l.buf.String(), l.new
@@ -249,7 +246,7 @@ func (n *node) stop(t testing.TB) {
 	n.cancel()
 	select {
 	case <-n.ended:
-	case <-time.After(hang):
+	case <-time.After(testkit.Deadline()):
 		t.Fatal("the host does not stop")
 	}
 }

@@ -3,6 +3,7 @@ package p2p
 import (
 	"crypto/rand"
 	"testing"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/network"
@@ -33,7 +34,7 @@ func TestEarlyCloseLeaksNoConnection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		caller.Peerstore().AddAddrs(info.ID, info.Addrs, hang)
+		caller.Peerstore().AddAddrs(info.ID, info.Addrs, time.Hour)
 		c, err := caller.Network().DialPeer(t.Context(), info.ID)
 		if err != nil {
 			t.Fatal(err)

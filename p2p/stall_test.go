@@ -155,7 +155,7 @@ func recoversFromSmallerMTU(t *testing.T, pair *narrowPair, senders []int, size 
 	began, msg := time.Now(), strings.Repeat("b", size)
 	isWaiting := func(from int) bool { return !pair.hasArrived(from, wire.Bodies, msg) }
 	var connections [2]int
-	for slices.ContainsFunc(senders, isWaiting) && time.Since(began) < testkit.Deadline {
+	for slices.ContainsFunc(senders, isWaiting) && time.Since(began) < testkit.LongDeadline {
 		for _, from := range senders {
 			if ups := count(pair.nodes[from].history(), "up"); ups > connections[from] {
 				connections[from] = ups

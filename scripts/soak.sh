@@ -5,6 +5,7 @@
 # event world. Or whether the simulated worlds agree on large blocks, or members on who lives.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export TESTKIT_CAMPAIGN=1 # tests have their full sizes, and wait as long as in CI
 
 usage() {
 	cat <<'HELP'
@@ -41,15 +42,15 @@ Usage: scripts/soak.sh --long
                        [--upgrade REVISION [--leader first|last]] [--restores N] [--peer I]
                        [--dir DIR] [-- FLAGS OF testnet up]
 
-  --long        instead of a testnet: the tests named TestSoak…, as scripts/test.sh soak
-                runs them
+  --long        instead of a testnet: the tests named TestSoak…, some of them larger than
+                in scripts/test.sh
   --vulnerabilities
                 instead of a testnet: govulncheck looks for known vulnerabilities in the code
                 that the programs call. It needs Go's vulnerability database: vuln.go.dev, or
                 the copy whose URL is in GOVULNDB. --long runs it too, if that can be reached
   --figures N   instead of a testnet: runs the tests of whole nodes and hosts N times (default
                 10, some hours), and enforces the bounds on the median and the worst of their
-                times and rates, which CI does not. TESTS is a pattern of go test -run
+                times and rates; CI fails only at a cliff. TESTS is a pattern of go test -run
   --manual      instead of a testnet: runs the manual's commands, from its own text, on
                 small networks of real peers, also those that build other projects' programs.
                 It needs jq and Python
@@ -223,7 +224,7 @@ figures() {
 	local runs=${1-10} tests=${2-^Test} packages=("${@:3}") found
 	[[ $runs =~ ^[1-9][0-9]*$ ]] || die "--figures $runs: want a number of runs"
 	if ((${#packages[@]} == 0)); then
-		found=$(git grep -lE 'testkit\.(Median)?At(Most|Least)\(' -- '*_test.go')
+		found=$(git grep -lE 'testkit\.(Median)?At(Most|Least)' -- '*_test.go')
 		found=$(sed 's|\(.*\)/.*|./\1|' <<<"$found" | sort -u | paste -s -d' ' -)
 		read -ra packages <<<"$found"
 	fi

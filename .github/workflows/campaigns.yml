@@ -34,6 +34,7 @@ jobs:
           - --ledger
           - --linearizable
           - --lives 30m
+          - --long
           - --malicious 30m
           - --manual
           - --model

@@ -20,7 +20,7 @@ func smallLinkBenchmark(t *testing.T, more ...string) []string {
 		t.Skip(err)
 	}
 	args := strings.Fields("bench links --protocol grapevine -n 2 --orderers 1 --origins 1 --loads 2% --congestion reno")
-	args = append(args, "--peer-binary", built.Path(t), "--timeout", testkit.Deadline.String())
+	args = append(args, "--peer-binary", built.Path(t), "--timeout", testkit.Deadline().String())
 	return append(args, more...)
 }
 

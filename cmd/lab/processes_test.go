@@ -103,7 +103,7 @@ func TestProcesses(t *testing.T) {
 	// peers received each of the four blocks, and all four took part.
 	const body = 32 << 10 / 250 * 250
 	perPeer := float64(got.Redundancy) * 3 * body / 4
-	testkit.AtMost(t, "redundancy", got.Redundancy, 19.99)
+	testkit.AtMostInRealTime(t, "redundancy", got.Redundancy, 19.99)
 	if !(got.Max > 0) || !(got.Redundancy > 1) || math.Abs(perPeer-float64(got.BytesPerPeer)) > 1 {
 		t.Errorf("the row is %+v: want known figures, and %v bytes per peer", got, perPeer)
 	}

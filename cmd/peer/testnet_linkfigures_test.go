@@ -21,7 +21,7 @@ func TestFiguresOfLinks(t *testing.T) {
 	defer opened.close()
 	compare := func(what string, measured, flag float64) {
 		t.Logf("%s: measured %.4g, the flag gives %v", what, measured, flag)
-		testkit.AtMost(t, "relative error of the "+what, math.Abs(measured/flag-1), 0.1)
+		testkit.AtMostInRealTime(t, "relative error of the "+what, math.Abs(measured/flag-1), 0.1)
 	}
 
 	// The test takes the place of peer 6.

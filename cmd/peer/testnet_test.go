@@ -90,7 +90,7 @@ func (n testnet) pids(t *testing.T) []int {
 
 // hang is how long tests wait for other processes, so that a hang is a failure. No test depends on the machine's
 // speed.
-const hang = testkit.Deadline
+var hang = testkit.Deadline()
 
 func (n testnet) lines(t *testing.T, count int) string {
 	t.Helper()

@@ -379,8 +379,7 @@ func TestReplayedHeartbeatsReviveNobody(t *testing.T) {
 }
 
 // Ten exchanges after a partition has healed all members agree, and none has evicted the other side's.
-func TestLargeHealedPartitionsAgreeSoon(t *testing.T) { agreeAfterPartition(t, 20) }
-func TestSoakHealedPartitionsAgreeSoon(t *testing.T)  { agreeAfterPartition(t, 50) }
+func TestSoakHealedPartitionsAgreeSoon(t *testing.T) { agreeAfterPartition(t, 50) }
 
 func agreeAfterPartition(t *testing.T, size int) {
 	for _, test := range []struct {

@@ -7,8 +7,7 @@ import (
 
 // Only one member has old blocks. Peers that need such a block find that member, whatever their neighbours are, and are
 // disconnected afterwards.
-func TestLargeNetworksFindOldBlocks(t *testing.T) { findOldBlocks(t, 25) }
-func TestSoakNetworksFindOldBlocks(t *testing.T)  { findOldBlocks(t, 50) }
+func TestSoakNetworksFindOldBlocks(t *testing.T) { findOldBlocks(t, 50) }
 
 func findOldBlocks(t *testing.T, size int) {
 	archive := size * 2 / 3

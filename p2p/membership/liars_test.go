@@ -74,8 +74,7 @@ func (c *conspiracy) act() {
 // another record, replay old records and heartbeats, and invent members. The honest ones continue as usual: none
 // of them is taken for dead, no invented member is accepted, all of them verify a newcomer, and the liars are
 // selected as neighbours no more often than members of so few address groups should be.
-func TestLargeLiarsHaveNoEffect(t *testing.T) { lieFor(t, 20) }
-func TestSoakLiarsHaveNoEffect(t *testing.T)  { lieFor(t, 40) }
+func TestSoakLiarsHaveNoEffect(t *testing.T) { lieFor(t, 40) }
 
 func lieFor(t *testing.T, seconds int) {
 	const size = 45
@@ -152,8 +151,7 @@ func (c *conspiracy) places(t *testing.T) {
 
 // A third of the members are malicious and permanently suspect all others, whose processes sometimes stall. No live member
 // is considered dead.
-func TestLargeFalseAccusationsHaveNoEffect(t *testing.T) { accuseFalsely(t, 40) }
-func TestSoakFalseAccusationsHaveNoEffect(t *testing.T)  { accuseFalsely(t, 120) }
+func TestSoakFalseAccusationsHaveNoEffect(t *testing.T) { accuseFalsely(t, 120) }
 
 func accuseFalsely(t *testing.T, seconds int) {
 	const size, liars = 30, 10

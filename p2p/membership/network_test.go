@@ -63,8 +63,7 @@ func TestSoakNetworksDrawNeighbours(t *testing.T) {
 }
 
 // In a large network, the orderers are always connected to each other.
-func TestLargeNetworksConnectOrderers(t *testing.T) { connectOrderers(t, 40) }
-func TestSoakNetworksConnectOrderers(t *testing.T)  { connectOrderers(t, 100) }
+func TestSoakNetworksConnectOrderers(t *testing.T) { connectOrderers(t, 100) }
 
 func connectOrderers(t *testing.T, size int) {
 	numbers := []int{3, size * 3 / 10, size * 6 / 10, size * 9 / 10}
@@ -203,8 +202,7 @@ func TestRulesMayChange(t *testing.T) {
 
 var churns = flag.Uint64("churns", 1, "networks whose members come and go at random")
 
-func TestLargeChurn(t *testing.T) { churn(t, 25) }
-func TestSoakChurn(t *testing.T)  { churn(t, 50) }
+func TestSoakChurn(t *testing.T) { churn(t, 50) }
 
 func churn(t *testing.T, size int) {
 	for seed := range *churns {

@@ -148,8 +148,7 @@ func TestUnreachableNeighboursAreReplaced(t *testing.T) {
 
 // Members that return or join have the same chance to be selected as all others: the halves of a healed partition
 // become one network, not two with a few links between them.
-func TestLargeHealedPartitionsAreWellConnected(t *testing.T) { healPartition(t, 30, 8) }
-func TestSoakHealedPartitionsAreWellConnected(t *testing.T)  { healPartition(t, 60, 16) }
+func TestSoakHealedPartitionsAreWellConnected(t *testing.T) { healPartition(t, 60, 16) }
 
 func healPartition(t *testing.T, size, neighbours int) {
 	s := newSim(t, 1, size, func(c *Config) { c.FullMeshMax, c.Active = 2*neighbours, neighbours })

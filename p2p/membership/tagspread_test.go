@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 var (
-	tagSeeds  = flag.Uint64("tags.seeds", 1, "networks of 1,000 members in which the spread of a tag is measured")
+	tagSeeds  = flag.Uint64("tags.seeds", 1, "large networks in which the spread of a tag is measured")
 	tagActive = flag.Int("tags.neighbours", DefaultActive, "neighbours that their members select")
 )
 
@@ -21,17 +23,19 @@ func TestLargeTagsReachAll(t *testing.T) {
 	s.checkConstantChanges()
 }
 
-func aThousand(t *testing.T, seed uint64) *sim {
-	return acquainted(t, seed, 1000, func(c *Config) { c.Active, c.FullMeshMax = *tagActive, 2**tagActive })
-}
+// So many members change more tags than a member may send.
+func TestSoakTagsReachHundreds(t *testing.T) {
+	members := 400
+	if testkit.IsCampaign() {
+		members = 1000
+	}
 
-func TestSoakOneTagReachesAThousand(t *testing.T) {
 	for seed := range *tagSeeds {
-		aThousand(t, 11+seed).checkOneTag()
+		s := acquainted(t, 11+seed, members, func(c *Config) { c.Active, c.FullMeshMax = *tagActive, 2**tagActive })
+		s.checkOneTag()
+		s.checkConstantChanges()
 	}
 }
-
-func TestSoakAThousandChangeTheirTags(t *testing.T) { aThousand(t, 11).checkConstantChanges() }
 
 // tagCost returns the bytes a second about tags that a member sends, and so on average receives. It calls a function each second.
 func (s *sim) tagCost(seconds int, each func()) int {

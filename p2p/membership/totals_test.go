@@ -85,8 +85,7 @@ func TestSoakEstimatesOutliveTheLabelOwner(t *testing.T) {
 
 // A member that restarts has lost what others gave it: all of the weight, if it is the label's owner. Only the
 // member itself may have no estimate then, and no estimate may be far off.
-func TestLargeEstimatesOutliveRestarts(t *testing.T) { restartDuringEpochs(t, 4, 12) }
-func TestSoakEstimatesOutliveRestarts(t *testing.T)  { restartDuringEpochs(t, 30) }
+func TestSoakEstimatesOutliveRestarts(t *testing.T) { restartDuringEpochs(t, 4, 12, 30) }
 
 func restartDuringEpochs(t *testing.T, sizes ...int) {
 	for _, size := range sizes {

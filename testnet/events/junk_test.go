@@ -82,11 +82,6 @@ func wantNoHarmByJunk(t *testing.T, peers, seconds int) {
 	}
 }
 
-func TestLargeFaultyOrdererFillsNoUplink(t *testing.T) {
-	testkit.Slow(t)
-	wantNoHarmByJunk(t, 30, 4)
-}
-
 func TestSoakFaultyOrdererFillsNoUplink(t *testing.T) {
 	testkit.Slow(t)
 	wantNoHarmByJunk(t, 30, 20)

@@ -146,7 +146,6 @@ func leadersGoAway(t *testing.T, ordering string) {
 }
 
 // Where not all are neighbours of all, a block of several orderers comes as well, and an orderer that crashes is replaced.
-func TestLargeNetworksHaveSeveralOrderers(t *testing.T) { replaceOrdererAmong(t, 50, 16) }
 func TestSoakNetworksHaveSeveralOrderers(t *testing.T) {
 	replaceOrdererAmong(t, 200, membership.DefaultActive)
 }

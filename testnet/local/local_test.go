@@ -34,7 +34,7 @@ func sleeper(t *testing.T) (Process, *exec.Cmd) {
 
 // hang is how long tests wait for other processes. It only makes a failure of what would
 // hang: no test is about how fast this machine is.
-const hang = testkit.Deadline
+var hang = testkit.Deadline()
 
 func runs(t *testing.T, p Process, want bool) {
 	t.Helper()

@@ -44,7 +44,6 @@ type agreed struct {
 // Fabric's peers have no pools, warm or cold: in the event world that is held to be so,
 // message for message, and in the packet world one of the two is played.
 func TestLargeWorldsAgree(t *testing.T) { worldsAgree(t, 12) }
-func TestSoakWorldsAgree(t *testing.T)  { worldsAgree(t, 24) }
 
 // worldsAgree compares the worlds. If there is only one run, it has few peers.
 func worldsAgree(t *testing.T, few int) {

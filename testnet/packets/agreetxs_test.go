@@ -11,8 +11,7 @@ import (
 )
 
 // Both simulated worlds give about the same end-to-end figures for users' transactions.
-func TestLargeWorldsAgreeOnTransactions(t *testing.T) { worldsAgreeOnTransactions(t, 4) }
-func TestSoakWorldsAgreeOnTransactions(t *testing.T)  { worldsAgreeOnTransactions(t, 1, 4) }
+func TestSoakWorldsAgreeOnTransactions(t *testing.T) { worldsAgreeOnTransactions(t, 1, 4) }
 
 func worldsAgreeOnTransactions(t *testing.T, counts ...int) {
 	for _, orderers := range counts {

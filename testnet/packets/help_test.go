@@ -85,7 +85,7 @@ func patient(p *scenario.Plan, protocol string) *scenario.Plan {
 		return p
 	}
 	longer := *p
-	longer.Checks.Reach = scenario.Duration(testkit.Deadline)
+	longer.Checks.Reach = scenario.Duration(testkit.LongDeadline)
 	return &longer
 }
 

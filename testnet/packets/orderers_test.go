@@ -109,7 +109,6 @@ func TestSoakRandomOrderers(t *testing.T) {
 }
 
 // In the event world there is time for more of them, with both protocols. Each planned block, or each acknowledged transaction, is in the chain once.
-func TestLargeRandomOrderersInTheEventWorld(t *testing.T) { randomOrderersInEvents(t, 12) }
 func TestSoakRandomOrderersInTheEventWorld(t *testing.T) {
 	randomOrderersInEvents(t, *ordererEventSeeds)
 }
@@ -184,10 +183,13 @@ func untilAll(p *scenario.Plan, o *outcome.Outcome) (took []time.Duration) {
 }
 
 // With four orderers a block takes at most two round trips between them longer than with one.
-func TestLargeLatencyOfOrderers(t *testing.T) { latencyOfOrderers(t, 128<<10, 4, 0) }
-
-// The first large blocks open the congestion windows, so more of them are needed.
-func TestSoakLatencyOfOrderers(t *testing.T) { latencyOfOrderers(t, 1<<20, 9, 0, 1) }
+func TestSoakLatencyOfOrderers(t *testing.T) {
+	size, blocks := scenario.Bytes(128<<10), 4
+	if testkit.IsCampaign() {
+		size, blocks = 1<<20, 9 // the first large blocks open the congestion windows, so more of them are needed
+	}
+	latencyOfOrderers(t, size, blocks, 0, 1)
+}
 
 func latencyOfOrderers(t *testing.T, size scenario.Bytes, blocks int, warmths ...float64) {
 	for _, warm := range warmths {

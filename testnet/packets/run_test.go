@@ -249,7 +249,7 @@ func TestLargeInterruptedRun(t *testing.T) {
 	if !errors.Is(err, enough) {
 		t.Errorf("error is %v, want %v", err, enough)
 	}
-	testkit.AtMost(t, "time until the run ends", time.Since(began), time.Minute)
+	testkit.AtMostInRealTime(t, "time until the run ends", time.Since(began), time.Minute)
 }
 
 func TestLargeCrashOfTheProcessIsTold(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 
 // hang is how long tests wait for other processes. It turns a hang into a failure; no test
 // measures this machine's speed.
-const hang = testkit.Deadline
+var hang = testkit.Deadline()
 
 // planned returns the plan of a scenario with four peers, after change has edited the scenario.
 func planned(t *testing.T, change func(s *scenario.Scenario)) *scenario.Plan {

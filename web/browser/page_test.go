@@ -16,7 +16,7 @@ import (
 
 // patience is how long tests wait for what is to happen. It only makes a failure of what would hang: no test is about
 // how fast this machine is.
-const patience = testkit.Deadline
+var patience = testkit.Deadline()
 
 // page is a browser's page, and what was to be seen of it from outside.
 type page struct {

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
 )
 
@@ -101,6 +102,7 @@ func TestSoakCommands(t *testing.T) {
 			cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 			cmd.Dir = t.TempDir()
 			cmd.Env = append(inherited, "PATH="+path, "ROOT="+absolute(t, root), "BLOCKS="+blocks, "PORTS="+strings.Trim(fmt.Sprint(ports), "[]"))
+			cmd.Env = append(cmd.Env, fmt.Sprint("DEADLINE=", testkit.Deadline().Seconds()))
 			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // so that the script stops its peers
 			cmd.WaitDelay = time.Minute
 			out, err := cmd.CombinedOutput()

@@ -84,7 +84,7 @@ func TestSoakEndurance(t *testing.T) {
 func startEndurance(t *testing.T) *endurance {
 	dir := testkit.Must(os.MkdirTemp("", "endurance"))
 	t.Cleanup(func() {
-		_, err := local.Down(dir, testkit.Deadline)
+		_, err := local.Down(dir, testkit.LongDeadline)
 		must(t, err)
 		if t.Failed() {
 			t.Logf("the network's files are in %s", dir)
@@ -124,7 +124,7 @@ func (e *endurance) send(ctx context.Context, i int, end time.Time) {
 }
 
 func submitUntilAcknowledged(ctx context.Context, peer *api.Client, tx *block.Tx) error {
-	ctx, cancel := context.WithTimeout(ctx, downtime+testkit.Deadline)
+	ctx, cancel := context.WithTimeout(ctx, downtime+testkit.LongDeadline)
 	defer cancel()
 	for {
 		time.Sleep(mathrand.N(2 * meanSubmitPause))
@@ -195,7 +195,7 @@ func (e *endurance) restart(ctx context.Context, turn int) {
 	time.Sleep(downtime)
 
 	begun := time.Now()
-	must(e.t, local.Start(ctx, e.dir, i, testkit.Deadline))
+	must(e.t, local.Start(ctx, e.dir, i, testkit.LongDeadline))
 	e.t.Logf("peer %d was %v, and is ready %.1f s after its start", i, how, time.Since(begun).Seconds())
 }
 

@@ -61,7 +61,7 @@ func TestLargeFullDiskIsPrunedAtTheStart(t *testing.T) {
 			line := "set filler " + strings.Repeat("x", 32<<10) + "\n"
 			clitest.Write(t, strings.Repeat(line, 128), p.dir, "lines")
 			for range 10 {
-				p.do("tx", "submit", "--file", "lines", "--wait", "--timeout", testkit.Deadline.String(), "--api", p.client.Addr())
+				p.do("tx", "submit", "--file", "lines", "--wait", "--timeout", testkit.Deadline().String(), "--api", p.client.Addr())
 			}
 			p.stop() // a start begins a new file of the ledger
 			p.start()

@@ -54,7 +54,7 @@ type network struct {
 // newNetwork starts a network whose first block sets the key k to "right".
 func newNetwork(t *testing.T, s setup) *network {
 	s.interval = cmp.Or(s.interval, time.Second)
-	s.patience = max(s.patience, testkit.Deadline)
+	s.patience = max(s.patience, testkit.Deadline())
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 	t.Cleanup(stop)
 	n := &network{setup: s, t: t, ctx: ctx, dir: testkit.Must(os.MkdirTemp("", "state"))} // t.TempDir is too long for a socket

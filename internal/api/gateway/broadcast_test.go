@@ -41,7 +41,7 @@ func TestSoakBatchOfRepeatedPayloadsEndsWithItsRequest(t *testing.T) {
 	time.Sleep(time.Second)
 	before := allocated()
 	time.Sleep(time.Second)
-	testkit.AtMost(t, "MiB/s read a second after the client has left", (allocated()-before)>>20, 50)
+	testkit.AtMostInRealTime(t, "MiB/s read a second after the client has left", (allocated()-before)>>20, 50)
 }
 
 func TestSoakRetriedPayloadIsAmongTheLastOnes(t *testing.T) {

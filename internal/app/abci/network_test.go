@@ -105,7 +105,10 @@ func (w *network) must(err error) {
 
 func (w *network) eventually(try func() error) {
 	w.t.Helper()
-	testkit.AtMost(w.t, "time of a step", testkit.WaitNoError(w.t, "the step succeeds", try), patience)
+	took := testkit.WaitNoError(w.t, "the step succeeds", try)
+	if testkit.IsVirtual() {
+		testkit.AtMost(w.t, "time of a step", took, patience)
+	}
 }
 
 // add returns a new replica, which the caller starts.
@@ -144,7 +147,7 @@ func (w *network) kill(r *replica) {
 func (w *network) commit(r *replica) {
 	w.t.Helper()
 	w.eventually(r.Ready)
-	ctx, cancel := context.WithTimeout(w.t.Context(), testkit.Deadline)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testkit.Deadline())
 	defer cancel()
 
 	tx := r.NewTx(keyOf(101), fmt.Append(nil, w.height, ","))
@@ -208,7 +211,7 @@ func (w *network) awaitPruned() {
 func (w *network) wantState(r *replica) {
 	w.t.Helper()
 	w.eventually(r.Ready)
-	ctx, cancel := context.WithTimeout(w.t.Context(), testkit.Deadline)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testkit.Deadline())
 	defer cancel()
 
 	answer, _, err := r.Query(ctx, app.Query{}, w.height)

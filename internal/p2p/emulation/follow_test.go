@@ -55,7 +55,7 @@ func TestSocketsFollowWhenChangeReturns(t *testing.T) {
 	began := time.Now()
 	testkit.Must(sockets[0].WriteTo([]byte("healed"), sockets[1].LocalAddr()))
 
-	sockets[1].SetReadDeadline(began.Add(testkit.Deadline))
+	sockets[1].SetReadDeadline(began.Add(testkit.Deadline()))
 	payload := make([]byte, 100)
 	n, _, err := sockets[1].ReadFrom(payload)
 	if took := time.Since(began); err != nil || string(payload[:n]) != "healed" || took < 20*ms {

@@ -53,7 +53,7 @@ var applications = []application{
 }
 
 // patience is how long anything may take before the test fails instead of hanging.
-const patience = testkit.Deadline
+const patience = testkit.LongDeadline
 
 func TestSoakABCI(t *testing.T) {
 	if *kills == 0 {

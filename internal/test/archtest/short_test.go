@@ -29,7 +29,7 @@ func TestFiguresReachTheCampaign(t *testing.T) {
 	records, enforces := map[string]bool{}, map[string]bool{}
 	for _, f := range readModule(t) {
 		enforces[f.dir] = enforces[f.dir] || f.uses("internal/test/testkit", "Run") || f.uses("cmd/internal/cli/clitest", "Main")
-		for _, name := range []string{"AtMost", "AtLeast", "MedianAtMost"} {
+		for _, name := range []string{"AtMost", "AtMostInRealTime", "AtLeast", "MedianAtMost"} {
 			if f.uses("internal/test/testkit", name) {
 				records[f.dir] = true
 			}

@@ -22,7 +22,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(testkit.Run(m)) }
 
 // hang ends a step that would never end. No case needs as much on a busy machine.
-const hang = testkit.Deadline
+var hang = testkit.Deadline()
 
 func patient(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), hang)

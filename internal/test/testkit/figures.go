@@ -15,8 +15,12 @@ type Number interface {
 	~int | ~int64 | ~uint64 | ~float64
 }
 
-// AtMost records a figure of whole nodes or hosts, with a bound on its worst value. Such figures do not repeat, so only the
-// campaign of scripts/soak.sh --figures enforces their bounds.
+// cliff is the factor by which a figure of virtual time has to miss its bound to fail a single run. docs/testing.md has the
+// spread from which it is chosen.
+const cliff = 3
+
+// AtMost records a figure of whole nodes or hosts in virtual time, with a positive bound on its worst value. Such figures do not
+// repeat, so only the campaign of scripts/soak.sh --figures enforces the bound itself. Any run fails at a cliff.
 func AtMost[N Number](t testing.TB, what string, value, bound N) {
 	t.Helper()
 	record(t, what, value, bound, rule{})
@@ -34,8 +38,14 @@ func MedianAtMost[N Number](t testing.TB, what string, value, bound N) {
 	record(t, what, value, bound, rule{isOnMedian: true})
 }
 
+// AtMostInRealTime is AtMost for a figure that depends on the machine's speed. Only the campaign judges it.
+func AtMostInRealTime[N Number](t testing.TB, what string, value, bound N) {
+	t.Helper()
+	record(t, what, value, bound, rule{isRealTime: true})
+}
+
 // rule says how a bound applies. The zero value is an upper bound on every value.
-type rule struct{ isLower, isOnMedian bool }
+type rule struct{ isLower, isOnMedian, isRealTime bool }
 
 func (r rule) String() string {
 	switch {
@@ -54,6 +64,18 @@ func (r rule) allows(value, bound float64) bool {
 		return value >= bound
 	}
 	return value <= bound
+}
+
+// isCliff reports whether a value misses a bound by more than luck explains.
+func (r rule) isCliff(value, bound float64) bool {
+	switch {
+	case r.isRealTime:
+		return false
+	case r.isLower:
+		return !r.allows(value, bound/cliff)
+	default:
+		return !r.allows(value, bound*cliff)
+	}
 }
 
 // figure has the values that all runs have recorded for one bound.
@@ -97,6 +119,9 @@ var campaign *figures
 
 func record[N Number](t testing.TB, what string, value, bound N, r rule) {
 	t.Helper()
+	if r.isCliff(float64(value), float64(bound)) {
+		t.Errorf("%s: %v, which misses its bound (%v %v) by more than a factor of %d", what, value, r, bound, cliff)
+	}
 	if campaign == nil {
 		return
 	}

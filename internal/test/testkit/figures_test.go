@@ -5,7 +5,28 @@ import (
 	"testing"
 )
 
-func TestOnlyTheCampaignEnforcesBounds(t *testing.T) {
+func TestOneRunFailsOnlyAtACliff(t *testing.T) {
+	for i, c := range []struct {
+		record func(t testing.TB, what string, value, bound int)
+		value  int
+		fails  bool
+	}{
+		{AtMost[int], 60 * cliff, false},
+		{AtMost[int], 60*cliff + 1, true},
+		{MedianAtMost[int], 60 * cliff, false},
+		{MedianAtMost[int], 60*cliff + 1, true},
+		{AtLeast[int], 60 / cliff, false},
+		{AtLeast[int], 60/cliff - 1, true},
+		{AtMostInRealTime[int], 60_000, false},
+	} {
+		o := observe(t, func(t testing.TB) { c.record(t, "blocks", c.value, 60) })
+		if o.hasFailed != c.fails {
+			t.Errorf("case %d: %d with a bound of 60: failed is %v: %s", i, c.value, o.hasFailed, o.output)
+		}
+	}
+}
+
+func TestCampaignEnforcesExactBounds(t *testing.T) {
 	for _, c := range []struct {
 		record func(t testing.TB, what string, value, bound int)
 		bound  int
@@ -16,7 +37,7 @@ func TestOnlyTheCampaignEnforcesBounds(t *testing.T) {
 		{AtMost[int], 8, false, "BROKEN"},
 		{AtLeast[int], 1, true, "median 2, worst 1 of 3"},
 		{AtLeast[int], 2, false, "BROKEN"},
-		{MedianAtMost[int], 2, true, "median 2, worst 9 of 3"},
+		{MedianAtMost[int], 3, true, "median 2, worst 9 of 3"},
 		{MedianAtMost[int], 1, false, "BROKEN"},
 	} {
 		runs := func(t testing.TB) {
@@ -24,7 +45,6 @@ func TestOnlyTheCampaignEnforcesBounds(t *testing.T) {
 				c.record(t, "blocks", value, c.bound)
 			}
 		}
-		runs(t)
 
 		campaign = &figures{byName: map[string]*figure{}}
 		o := observe(t, runs)

@@ -11,7 +11,7 @@ import (
 // given, so that plain go test ends within its default time-out. With -short it leaves out those and the tests named
 // TestLarge…. The TestMain of every package that has such tests must call it.
 //
-// If GRAPEVINE_FIGURES is set, Run also enforces the bounds of figures, over all the runs that -count asks for.
+// If GRAPEVINE_FIGURES is set, Run also enforces the exact bounds of figures, over all the runs that -count asks for.
 func Run(m *testing.M) int {
 	flag.Parse()
 	switch {
@@ -53,3 +53,6 @@ func Slow(t testing.TB) {
 		t.Skip("too slow for -short")
 	}
 }
+
+// IsCampaign reports whether scripts/soak.sh runs the tests. A test may then take a larger size than CI has time for.
+func IsCampaign() bool { return os.Getenv("TESTKIT_CAMPAIGN") != "" }

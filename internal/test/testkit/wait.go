@@ -2,13 +2,46 @@ package testkit
 
 import (
 	"errors"
+	"os"
+	"syscall"
 	"testing"
 	"time"
 )
 
-// Deadline is how long a test waits for anything, in virtual or in real time. It only turns a hang into a failure. A promise
-// about time is a figure: see AtMost.
-const Deadline = 10 * time.Minute
+// How long a test waits for anything. A deadline only turns a hang into a failure. A promise about time is a figure: see AtMost.
+const (
+	// LongDeadline is for virtual time, for CI and for campaigns. No machine is too slow for it.
+	LongDeadline = 10 * time.Minute
+	// shortDeadline is for somebody who waits for the result.
+	shortDeadline = time.Minute
+)
+
+// Deadline returns how long a test waits on the caller's clock.
+func Deadline() time.Duration {
+	if IsVirtual() {
+		return LongDeadline
+	}
+	return realDeadline()
+}
+
+func realDeadline() time.Duration {
+	if os.Getenv("CI") != "" || IsCampaign() {
+		return LongDeadline
+	}
+	return shortDeadline
+}
+
+// realNow reads the machine's clock, also in a bubble of virtual time.
+var realNow = func() time.Time {
+	var now syscall.Timeval
+	if err := syscall.Gettimeofday(&now); err != nil {
+		panic(err)
+	}
+	return time.Unix(now.Unix())
+}
+
+// IsVirtual reports whether the caller is in a bubble, whose clock begins in the year 2000.
+func IsVirtual() bool { return time.Until(realNow()) > 24*time.Hour }
 
 // The pause between two polls. A costly condition, such as one that starts a process, gets a longer one, so that it leaves the
 // processor to the peers.
@@ -38,7 +71,7 @@ func Wait(t testing.TB, what string, holds func() bool) time.Duration {
 // WaitNoError is Wait for a condition that can say why it does not hold. A failure reports its last error.
 func WaitNoError(t testing.TB, what string, try func() error) time.Duration {
 	t.Helper()
-	begun := time.Now()
+	begun, reallyBegun := time.Now(), realNow()
 	for {
 		polled := time.Now()
 		err := try()
@@ -47,8 +80,10 @@ func WaitNoError(t testing.TB, what string, try func() error) time.Duration {
 			return took
 		}
 
+		// Ten virtual minutes of a busy network can take as many real ones.
+		isLateOnBothClocks := min(took, realNow().Sub(reallyBegun)) > realDeadline()
 		isRunEnding := !endOfWaits.IsZero() && time.Now().After(endOfWaits)
-		if took > Deadline || isRunEnding {
+		if took > LongDeadline || isLateOnBothClocks || isRunEnding {
 			t.Fatalf("%s: not after %v: %v", what, took.Round(time.Second), err)
 		}
 		time.Sleep(min(minPause+2*time.Since(polled), maxPause))

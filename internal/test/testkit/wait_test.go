@@ -45,6 +45,25 @@ func observe(t *testing.T, test func(testing.TB)) *observed {
 	return o
 }
 
+func TestWrongExpectationFailsAfterAMinuteOutsideCI(t *testing.T) {
+	t.Setenv("TESTKIT_CAMPAIGN", "")
+	defer func(clock func() time.Time) { realNow = clock }(realNow)
+	realNow = time.Now // the bubble's clock stands in for the machine's
+
+	for ci, want := range map[string]time.Duration{"": time.Minute, "true": 10 * time.Minute} {
+		t.Setenv("CI", ci)
+		synctest.Test(t, func(t *testing.T) {
+			begun := time.Now()
+			o := observe(t, func(t testing.TB) { Wait(t, "never", func() bool { return false }) })
+
+			took := time.Since(begun).Round(time.Second)
+			if !o.hasFailed || took != want || Deadline() != want {
+				t.Errorf("CI=%s: %q after %v, with a deadline of %v: want %v", ci, o.output, took, Deadline(), want)
+			}
+		})
+	}
+}
+
 func TestWaitEndsWithItsConditionOrItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()

@@ -1,5 +1,5 @@
-# The functions of the scripts in this directory. The test sets ROOT (the module), BLOCKS (the manual's blocks) and
-# PORTS (16 free ports).
+# The functions of the scripts in this directory. The test sets ROOT (the module), BLOCKS (the manual's blocks),
+# PORTS (16 free ports) and DEADLINE (in seconds).
 set -euo pipefail
 
 # Each of these homes has its own loopback ports, so that they fit on one machine. Commands query alice.
@@ -68,9 +68,9 @@ peer() {
 	eventually peer health --api "${api[$3]}"
 }
 
-# eventually repeats a command until it succeeds, for ten minutes at most, like testkit.Wait.
+# eventually repeats a command until it succeeds, or until the deadline, like testkit.Wait.
 eventually() {
-	local deadline=$((SECONDS + 600))
+	local deadline=$((SECONDS + DEADLINE))
 	until "$@" >last.out 2>&1; do
 		((SECONDS < deadline)) || { echo "never succeeded: $*" && cat last.out && return 1; }
 		sleep 0.2

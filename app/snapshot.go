@@ -12,7 +12,7 @@ type Snapshotter interface {
 	// Snapshot captures the committed state. It must be quick, since the next block waits for it. Only calls to earlier views may
 	// overlap it. An error or a panic abandons this snapshot, and the node continues.
 	//
-	// The node also calls it at height 0 before a restore, and after a restore that has failed or was interrupted, to see what that
+	// The node also calls it at height 0, before a restore and after one that has failed or was interrupted, to see what that
 	// has left. It stores no such snapshot, and an error only rules out the replay that Restore describes.
 	Snapshot(ctx context.Context) (Snapshot, error)
 
@@ -20,8 +20,11 @@ type Snapshotter interface {
 	// replica. The node has verified every byte. Info must then report the snapshot's height and hash. An application that stores its
 	// state must make it durable before it returns. No other call overlaps Restore, and it has no time limit.
 	//
-	// After an error the node tries other snapshots. It then replays the chain, if it has the blocks and the empty state writes the
-	// same bytes as before, less than 4 MiB. A pruned node cannot replay, so a new version of the program must read its
+	// Store the height last. If Info reports the snapshot's height after an error or a crash, the node cannot tell that state from one
+	// that the operator has put back. It leaves the state alone, and asks for a reset of the application.
+	//
+	// After an error at height 0 the node tries other snapshots. It then replays the chain, if it has the blocks and the empty state
+	// writes the same bytes as before, less than 4 MiB. A pruned node cannot replay, so a new version of the program must read its
 	// predecessor's format.
 	Restore(ctx context.Context, r io.Reader) error
 }

@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"sync/atomic"
 	"testing"
@@ -116,6 +117,33 @@ func TestLargeOnlyReadableSnapshotOutlastsLaterOnes(t *testing.T) {
 		if base := w.base(1); base != older {
 			t.Errorf("the ledger begins at %d, want %d", base, older)
 		}
+	})
+}
+
+// Each failure leaves a state of the snapshot's height. The application is embedded, so each reset restarts the peer too.
+func TestLargeEachResetAfterAFailedRestoreLeadsToAnOlderSnapshot(t *testing.T) {
+	withSnapshots(t, stateOptions{peers: 2, keep: 1}, func(t *testing.T, w *stateNetwork) {
+		readable, newer := w.prunedPeriods()
+		w.onPoint(1, "Restoring", func(context.Context) error {
+			if w.apps[1].State().Height > readable {
+				return errors.New("unknown record")
+			}
+			return nil
+		})
+
+		resetUntilRestored := func(failing ...uint64) {
+			for _, height := range failing {
+				w.reset(1, asBefore)
+				w.awaitProblem(1, time.Minute, fmt.Sprint(asksWhoseStateItIs, " ", height))
+				w.awaitProblem(1, time.Minute, "unknown record")
+			}
+			w.reset(1, asBefore)
+			w.awaitEqualStates()
+		}
+		resetUntilRestored(newer)
+
+		third, fourth := w.certifiedPeriod(), w.certifiedPeriod()
+		resetUntilRestored(fourth, third)
 	})
 }
 

@@ -51,11 +51,20 @@ func TestLargeSnapshotThatIsDamagedIsNeverRestored(t *testing.T) {
 	}
 }
 
-// The application reports the snapshot's state before it has all of it.
+// At the point Restoring, the application reports the snapshot's state before it has all of it.
 func TestLargeSnapshotRestoreIsRepeatedAfterACrash(t *testing.T) {
 	withSnapshots(t, oneOfThree, func(_ *testing.T, w *stateNetwork) {
 		w.prunedPeriods()
 		restores := int64(0)
+		wantRepeated := func(point string) {
+			if point == "Restoring" {
+				w.awaitProblem(1, time.Minute, asksWhoseStateItIs)
+				w.apps[1].Restart(0)
+			}
+			restores++
+			w.wantRestores(1, restores)
+		}
+
 		for _, point := range []string{"Restore", "Restoring"} {
 			await := w.onPoint(1, point, untilCancelled)
 			w.apps[1].Restart(0)
@@ -66,15 +75,13 @@ func TestLargeSnapshotRestoreIsRepeatedAfterACrash(t *testing.T) {
 			w.down(1)
 			w.apps[1].SetHook(nil)
 			w.up(1, asBefore)
-			restores++
-			w.wantRestores(1, restores)
+			wantRepeated(point)
 
 			w.onPoint(1, point, func(context.Context) error { return errors.New("as asked") })
 			w.apps[1].Restart(0)
 			w.awaitProblem(1, time.Minute, "as asked")
 			w.apps[1].SetHook(nil)
-			restores++
-			w.wantRestores(1, restores)
+			wantRepeated(point)
 		}
 	})
 }

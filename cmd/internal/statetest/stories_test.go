@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"grapevine/cmd/internal/cli"
@@ -137,6 +138,9 @@ func TestLargeKillsDuringARestore(t *testing.T) {
 		p.wantText(p.do("status", "--api", p.client.Addr()), "restores", "chunks")
 		p.killWhenPaused(v)
 
+		// The application has stored the snapshot's height first.
+		p.await("it asks for a reset", func(s *status) bool { return strings.Contains(s.Reason, "otherwise reset the application") })
+		p.resetApp()
 		p.wantWorking()
 		if exists(p.home, homefile.Restoring) {
 			t.Errorf("%s remains", homefile.Restoring)

@@ -23,3 +23,30 @@ func (r *Runner) RebuildAdvice() string {
 	}
 	return fmt.Sprintf("replace the state only by a correct copy, since the ledger begins at block %d and cannot rebuild it", base)
 }
+
+// errMayBePartial is the error for a state above height 0 that the marker covers. The peer neither uses nor overwrites it: only the
+// operator knows whether a restore has left it, or whether it was put back and is the last copy.
+func (r *Runner) errMayBePartial(height uint64) error {
+	err := fmt.Errorf("its restore from a snapshot is incomplete, and it reports height %d: if you have put a whole state back, "+
+		"start once with --app-trust %[1]d; otherwise %s", height, resetAdvice)
+
+	last := r.rounds.lastFailure()
+	if last == nil {
+		return err
+	}
+	return fmt.Errorf("%w; the last attempt: %w; if no snapshot works, put its last state back; %s", err, last, r.replayAdvice())
+}
+
+// errIncomplete is the error for a partial state that no snapshot has replaced.
+func (r *Runner) errIncomplete(cause error) error {
+	return fmt.Errorf("its restore from a snapshot is incomplete: %w; put its last state back, or %s; %s", cause, resetAdvice, r.replayAdvice())
+}
+
+// replayAdvice says how to do without snapshots that the application cannot restore.
+func (r *Runner) replayAdvice() string {
+	if r.cfg.Ledger.Base() > 1 {
+		return "the ledger is pruned, so the program must be able to read a snapshot"
+	}
+	return "to replay the chain instead, stop the peer, reset the application, run peer reset snapshots, " +
+		"and start once with --snapshot-interval 0"
+}

@@ -33,11 +33,10 @@ type restoreRounds struct {
 // restoreIfNeeded replaces the state that Info has reported by a snapshot, if it needs one. It returns the state to continue with.
 // Without a snapshot that is a whole state, which a replay may advance.
 func (r *Runner) restoreIfNeeded(ctx context.Context, state app.State) (app.State, error) {
-	m := r.marker.read()
 	isTrusted := state.Height > 0 && state.Height == r.cfg.Trust
-	mayBePartial := m.covers(state.Height) && !isTrusted
+	mayBePartial := r.marker.read().covers(state.Height) && !isTrusted
 
-	// The operator has taken the steps of errIncomplete.
+	// The operator has taken the steps of replayAdvice.
 	if mayBePartial && state.Height == 0 && r.snapshots.PrefersReplay && r.snapshots.Keeper.IsEmpty() {
 		return state, nil
 	}
@@ -46,14 +45,10 @@ func (r *Runner) restoreIfNeeded(ctx context.Context, state app.State) (app.Stat
 	case takes && r.needsSnapshot(state):
 	case !mayBePartial:
 		return state, nil
-	case !takes && state.Height == 0:
-		return state, r.errIncomplete(errors.New("it cannot take a snapshot"))
-	case !takes:
-		return state, errMayBePartial(state.Height)
 	case state.Height > 0:
-		if err := r.marker.checkOverwritable(ctx, m, state); err != nil {
-			return state, err
-		}
+		return state, r.errMayBePartial(state.Height)
+	case !takes:
+		return state, r.errIncomplete(errors.New("it cannot take a snapshot"))
 	}
 
 	if time.Since(r.rounds.ended) >= restorePause {
@@ -129,8 +124,8 @@ func (r *Runner) continueRound(ctx context.Context, state app.State, mayBePartia
 		if err == nil {
 			return restored, nil
 		}
-		if ctx.Err() != nil { // the operator may have given up on a restore that hangs
-			return state, errors.Join(err, r.marker.addFailure(r.calls))
+		if ctx.Err() != nil {
+			return state, err
 		}
 		if state, err = r.afterFailure(ctx, snapshot, err, wasWhole); err != nil {
 			return state, err
@@ -152,7 +147,7 @@ func (r *Runner) needOf(state app.State, mayBePartial bool) Need {
 	return need
 }
 
-// afterFailure records a failed attempt. It returns the state that the attempt has left, if another snapshot may replace that.
+// afterFailure records a failed attempt. It returns the state that the attempt has left, if that is at height 0.
 // WasWhole means that there was no marker before the attempt.
 func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot, failure error, wasWhole bool) (app.State, error) {
 	if wasWhole && errors.Is(failure, transfer.ErrRejected) {
@@ -172,14 +167,11 @@ func (r *Runner) afterFailure(ctx context.Context, snapshot *snapshots.Snapshot,
 	r.rounds.failure = cmp.Or(r.rounds.failure, failure)
 
 	// An ABCI application also refuses a good snapshot if it holds chunks of an earlier attempt.
-	needsReset := r.support() == transfer.OwnHeights && wasWhole && !errors.Is(failure, transfer.ErrRejected)
-	r.snapshots.Keeper.NotRestored(snapshot, failure, needsReset)
-	if err := r.marker.addFailure(ctx); err != nil {
-		return state, err
-	}
+	holdsChunks := r.support() == transfer.OwnHeights && wasWhole && !errors.Is(failure, transfer.ErrRejected)
+	hasState := err == nil && state.Height > 0
+	r.snapshots.Keeper.NotRestored(snapshot, failure, holdsChunks || hasState)
 
-	isLeftByAttempt := state.Height == 0 || r.marker.read().covers(state.Height)
-	if err != nil || !isLeftByAttempt || !r.takesSnapshot(state) {
+	if err != nil || hasState || !r.takesSnapshot(state) {
 		return state, failure
 	}
 	return state, nil
@@ -194,9 +186,12 @@ func (rounds *restoreRounds) end(notFound error) {
 	*rounds = restoreRounds{err: err, ended: time.Now()}
 }
 
+// lastFailure returns why this round or the last one has failed, or nil.
+func (rounds *restoreRounds) lastFailure() error { return cmp.Or(rounds.failure, rounds.err) }
+
 // reportProgress shows how far a restore is. A repeated attempt must not hide the remedy for the last one.
 func (r *Runner) reportProgress(p Progress) {
-	last := cmp.Or(r.rounds.failure, r.rounds.err)
+	last := r.rounds.lastFailure()
 	if last != nil {
 		p += Progress("; the last attempt: " + last.Error())
 	}
@@ -209,7 +204,7 @@ func (r *Runner) restore(ctx context.Context, old app.State, snapshot *snapshots
 	r.captures.end()
 
 	begun := time.Now()
-	if err := r.marker.addAttempt(ctx, old, snapshot.Manifest); err != nil {
+	if err := r.marker.addAttempt(ctx, old.Height, snapshot.Height()); err != nil {
 		return app.State{}, err
 	}
 	if err := r.apply(ctx, snapshot); err != nil {

@@ -23,7 +23,7 @@ type Snapshots interface {
 	// Distrust returns an error if later snapshots may be wrong or unreadable, so that they replace neither blocks nor a state.
 	Distrust() error
 	// Restored and NotRestored are told how the application has fared with a snapshot. NeedsReset means that the attempt has spoiled
-	// an application which can take no other snapshot now.
+	// an application which gets no other snapshot until it is reset.
 	Restored(s *snapshots.Snapshot)
 	NotRestored(s *snapshots.Snapshot, err error, needsReset bool)
 	// IsDue reports whether a committed state is to be captured.
@@ -67,7 +67,7 @@ type SnapshotConfig struct {
 // UseSnapshots may be called before Run.
 func (r *Runner) UseSnapshots(cfg SnapshotConfig) {
 	r.snapshots = cfg
-	r.marker = markerFile{path: cfg.MarkerFile, app: r.cfg.App, results: r.cfg.Store}
+	r.marker = markerFile{path: cfg.MarkerFile, app: r.cfg.App}
 	if remote, ok := r.cfg.App.(transfer.Remote); ok {
 		remote.DeferInitChain()
 	}

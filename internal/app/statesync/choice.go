@@ -41,7 +41,7 @@ type choice struct {
 	below    uint64 // 0: any height
 	vouched  block.ID
 	rejected []block.ID
-	avoided  string // see failedRestore
+	avoided  []string // see failedRestore.triedLast
 	// doubtsOwn means that a snapshot on this disk may be the cause of a failure, so it gains nothing by being there.
 	doubtsOwn bool
 	// needsWitness means that a certificate does not suffice, and another member must hold the snapshot too. It is for the only
@@ -93,7 +93,7 @@ func (c *choice) options(rules *chain.Rules, held map[optionKey]presence, answer
 func (c *choice) rank(o *option) presence {
 	isOffered := len(o.sources) > 0
 	switch {
-	case o.manifest.String() == c.avoided:
+	case slices.Contains(c.avoided, o.manifest.String()):
 		return detached - 1
 	case o.presence == detached && isOffered: // whoever offers it keeps its blocks
 		return absent

@@ -43,7 +43,7 @@ func (k *Keeper) newSearch(need execution.Need) *search {
 		below:        need.Below,
 		vouched:      k.cfg.Vouched,
 		rejected:     need.Rejected,
-		avoided:      failed.Avoided,
+		avoided:      failed.triedLast(k.cfg.Store.All()),
 		doubtsOwn:    hasDiverged || need.IsRepeated || failed.Avoided != "",
 		needsWitness: hasDiverged && k.certifiesAlone(),
 		tried:        map[optionKey]bool{},

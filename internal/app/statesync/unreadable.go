@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"grapevine/durable"
 	"grapevine/internal/app/snapshots"
@@ -67,6 +68,21 @@ func writeFailedRestore(path string, f *failedRestore) error {
 // reliesOn reports whether there is a failure, and a snapshot is the one that is known to be readable.
 func (f *failedRestore) reliesOn(s *snapshots.Snapshot) bool {
 	return f != nil && f.Readable == s.Hash.String()
+}
+
+// triedLast returns the hashes of the avoided snapshot and of the newer ones that have had their turn, given the stored snapshots,
+// the newest first. Each reset thus leads to an older snapshot, instead of alternating between the two newest.
+func (f *failedRestore) triedLast(stored []*snapshots.Snapshot) []string {
+	avoidedAt := slices.IndexFunc(stored, func(s *snapshots.Snapshot) bool { return s.Hash.String() == f.Avoided })
+	newer := stored[:max(avoidedAt, 0)]
+
+	hashes := []string{f.Avoided}
+	for _, s := range newer {
+		if s.Height() <= f.Height {
+			hashes = append(hashes, s.Hash.String())
+		}
+	}
+	return hashes
 }
 
 // problem returns why the peer does not prune, or nil.

@@ -234,15 +234,19 @@ func (p *peer) vouchIfAsked() bool {
 	return true
 }
 
-// applySnapshotRemedy resets an application whose peer has lost its home and asks for that. It reports whether it has.
+// applySnapshotRemedy resets an application whose peer asks for that, after the loss of its home or an interrupted restore. It
+// reports whether it has.
 func (p *peer) applySnapshotRemedy() bool {
-	if p.w.setup.SnapshotSeconds == 0 || !p.hasForgot.Load() || p.app.State().Height == 0 {
+	if p.w.setup.SnapshotSeconds == 0 || p.app.State().Height == 0 {
 		return false
 	}
+
 	problem := fmt.Sprint(p.node().Ready())
-	if !strings.Contains(problem, "reset") {
+	hasReason := p.hasForgot.Load() || strings.Contains(problem, "its restore from a snapshot is incomplete, and it reports height")
+	if !hasReason || !strings.Contains(problem, "reset") {
 		return false
 	}
+
 	p.w.logf("remedy: the application of %v is reset: %s", p, problem)
 	p.app.Restart(0)
 	return true

@@ -22,11 +22,18 @@ import (
 
 // hasHadApp reports whether this node has an application, or had one at an earlier start.
 func (n *Node) hasHadApp() bool {
-	exists := func(name string) bool {
-		_, err := os.Lstat(n.path(name))
-		return n.cfg.Dir != "" && !errors.Is(err, fs.ErrNotExist)
+	return n.cfg.App != nil || mayHaveData(n.path(homefile.Results)) || mayHaveData(n.path(homefile.Snapshots))
+}
+
+// mayHaveData looks into a directory of the home, since peer reset can only empty one that is on its own volume.
+func mayHaveData(dir string) bool {
+	_, err := os.Lstat(dir)
+	if dir == "" || errors.Is(err, fs.ErrNotExist) {
+		return false
 	}
-	return n.cfg.App != nil || exists(homefile.Results) || exists(homefile.Snapshots)
+
+	entries, err := homefile.DataIn(dir)
+	return len(entries) > 0 || err != nil // a link may lead to a volume that is not mounted
 }
 
 // openApp opens the results, and creates the application's runner. If the application is left out for one start, the ledger keeps its

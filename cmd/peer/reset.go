@@ -21,7 +21,7 @@ func resetCommand() *cobra.Command {
 
   results          the results of executed blocks, including the verdict
   verdict          the records of differing replicas, and of a refused replay
-  snapshots        all snapshots, and the record of a failed restore
+  snapshots        all snapshots, but not the record of a failed restore
   snapshots/NAME   one snapshot, by the name of its directory
 
 The command deletes nothing, and does not touch the application's own state. For the ledger, use

@@ -38,10 +38,22 @@ func Reset(dir string, names ...string) ([]Move, error) {
 
 	return whileStopped(dir, func(h *home) error {
 		for _, entry := range entries {
-			if err := h.setDirAside(entry); err != nil {
+			if err := h.resetEntry(entry); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// resetEntry sets an entry aside. The record of a failed restore outlasts the snapshots, since only a restore that works ends it.
+func (h *home) resetEntry(entry string) error {
+	hasFailedRestore := homefile.Exists(h.path(homefile.Snapshots), homefile.Unreadable)
+	switch {
+	case entry == homefile.Snapshots && hasFailedRestore:
+		return h.emptyDir(entry)
+	case entry == homefile.Snapshots, entry == homefile.Results:
+		return h.setDirAside(entry)
+	}
+	return h.setAside(entry)
 }

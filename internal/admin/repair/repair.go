@@ -8,10 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
-	"strings"
-	"syscall"
 
 	"grapevine/block"
 	"grapevine/durable"
@@ -125,64 +122,4 @@ func (h *home) hasFalseLock(network block.ID) (bool, error) {
 	isDamaged := height == 0 && err != nil
 	declaresKeyNew := height == 0 && !homefile.Exists(h.dir, homefile.Ledger)
 	return isDamaged || declaresKeyNew, nil
-}
-
-// setAside renames an entry of the home, if it exists.
-func (h *home) setAside(name string) error {
-	move := Move{From: h.path(name), To: homefile.AsidePath(h.dir, name)}
-	err := durable.Rename(move.From, move.To)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err == nil {
-		h.moves = append(h.moves, move)
-	}
-	return err
-}
-
-func (h *home) setLedgerAside() error { return h.setDirAside(homefile.Ledger) }
-
-// setDirAside is setAside for what may be a link or a mount point. Both the old and the next files then stay on its volume.
-func (h *home) setDirAside(dir string) error {
-	if _, err := os.Readlink(h.path(dir)); err == nil {
-		return h.emptyVolume(dir)
-	}
-
-	err := h.setAside(dir)
-	if errors.Is(err, syscall.EBUSY) {
-		return h.emptyVolume(dir)
-	}
-	return err
-}
-
-// emptyVolume moves a directory's files into a subdirectory. That gets its number last, so that a second run after
-// an interruption brings all files together.
-func (h *home) emptyVolume(dir string) error {
-	volume := h.path(dir)
-	entries, err := os.ReadDir(volume)
-	if err != nil {
-		return err
-	}
-
-	partial := filepath.Join(volume, dir+homefile.OldInfix+"partial")
-	if err := durable.MkdirAll(partial, 0o700); err != nil {
-		return err
-	}
-	for _, e := range entries {
-		name := e.Name()
-		isForeign := homefile.IsLitter(name) || strings.HasPrefix(name, ".") || strings.Contains(name, homefile.OldInfix)
-		if isForeign {
-			continue
-		}
-		if err := durable.Rename(filepath.Join(volume, name), filepath.Join(partial, name)); err != nil {
-			return err
-		}
-	}
-
-	old := homefile.AsidePath(volume, dir)
-	if err := durable.Rename(partial, old); err != nil {
-		return err
-	}
-	h.moves = append(h.moves, Move{From: volume, To: old})
-	return nil
 }

@@ -153,3 +153,14 @@ func AsidePath(dir, name string) string {
 		}
 	}
 }
+
+// DataIn returns the entries of the directory Ledger, Results or Snapshots that a reset sets aside. It omits what belongs to a volume,
+// what is set aside already, and the file Unreadable.
+func DataIn(dir string) ([]fs.DirEntry, error) {
+	entries, err := os.ReadDir(dir)
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		name := e.Name()
+		isForeign := IsLitter(name) || strings.HasPrefix(name, ".")
+		return isForeign || strings.Contains(name, OldInfix) || name == Unreadable
+	}), err
+}

@@ -211,3 +211,29 @@ func TestLargeFailedRestoreDoesNotHideThatAFlagRulesOutOtherSnapshots(t *testing
 		w.awaitEqualStates()
 	})
 }
+
+// The program cannot read its snapshots, and releases each block. The operator does what the status advises.
+func TestLargeAdvisedReplayDeletesNoBlocks(t *testing.T) {
+	withSnapshots(t, stateOptions{peers: 2}, func(t *testing.T, w *stateNetwork) {
+		w.certifiedPeriod()
+		a := w.apps[1]
+		w.reset(1, func(c *node.Config) { c.App, c.Keep.Blocks = leavingData{a}, 1 })
+		w.awaitProblem(1, time.Minute, "run peer reset snapshots, and start once with --snapshot-interval 0 --keep all")
+
+		w.down(1)
+		a.Salt.Store(0)
+		a.Volatile = false
+		testkit.Must(repair.Reset(w.configs[1].Dir, "snapshots"))
+		w.up(1, func(c *node.Config) { c.SnapshotInterval, c.Keep.Blocks = 0, 0 })
+		w.awaitEqualStates()
+
+		w.reconfigure(1, func(c *node.Config) { c.SnapshotInterval, c.Keep.Blocks = snapshotPeriod, 1 })
+		w.awaitEqualStates()
+		w.certifiedPeriod()
+		time.Sleep(time.Minute)
+		if w.base(1) > 1 {
+			t.Fatalf("no restore has ever worked, and the ledger begins at %d", w.base(1))
+		}
+		w.awaitSnapshotProblem(1, "a restore has failed")
+	})
+}

@@ -48,5 +48,5 @@ func (r *Runner) replayAdvice() string {
 		return "the ledger is pruned, so the program must be able to read a snapshot"
 	}
 	return "to replay the chain instead, stop the peer, reset the application, run peer reset snapshots, " +
-		"and start once with --snapshot-interval 0"
+		"and start once with --snapshot-interval 0 --keep all" // without snapshots, the peer prunes what the application releases
 }

@@ -119,7 +119,8 @@ func (k *Keeper) NewestCertified() uint64 {
 // governsPruning reports whether the peer prunes only below its snapshots.
 func (k *Keeper) governsPruning() bool {
 	support := transfer.SupportOf(k.cfg.App)
-	if support == transfer.OnRequest || support == transfer.OwnHeights && len(k.cfg.Store.All()) > 0 {
+	hasHadOne := !k.IsEmpty() || k.failed.Load() != nil // the record of a failure outlasts a reset of the snapshots
+	if support == transfer.OnRequest || support == transfer.OwnHeights && hasHadOne {
 		k.hasSnapshots.Store(true)
 	}
 	return k.isOn() && k.hasSnapshots.Load()

@@ -49,7 +49,7 @@ var remedies = []remedy{
 	{"refetch blocks", regexp.MustCompile(`if this peer has pruned them.*peer ledger reset`), (*peer).resetLedger},
 	{"refetch all blocks", regexp.MustCompile(`from height (\d+) on.*another still has them.*peer ledger reset`), (*peer).refetchBlocks},
 	{"put the state back", regexp.MustCompile(`put (its last|the application's) state back`), (*peer).putBackAsAdvised},
-	{"replay", regexp.MustCompile(`run peer reset snapshots, and start once with --snapshot-interval 0`), (*peer).resetAndReplay},
+	{"replay", regexp.MustCompile(`run peer reset snapshots, and start once with --snapshot-interval 0 --keep all`), (*peer).resetAndReplay},
 	{"mend Restore", regexp.MustCompile(`the program must be able to read a snapshot`), (*peer).mendRestore},
 	{"import an archive", regexp.MustCompile(`import an archive`), (*peer).importChain},
 	{"copy a state", regexp.MustCompile(`a copy of another peer's state`), (*peer).copyState},

@@ -44,7 +44,7 @@ type peer struct {
 	resetLock        bool     // the next start has --reset-lock
 	appTrust         uint64   // --app-trust of the next start
 	vouched          block.ID // --app-snapshot of the next start
-	withoutSnapshots bool     // the next start has --snapshot-interval 0
+	withoutSnapshots bool     // the next start has --snapshot-interval 0 --keep all
 
 	aside      aside
 	wasWrong   bool // its application has had a wrong state
@@ -70,7 +70,7 @@ type process struct {
 	isStranded atomic.Bool // it has logged that no peer has its next block
 
 	appTrust           uint64    // its --app-trust, until it is ready
-	isWithoutSnapshots bool      // it has --snapshot-interval 0
+	isWithoutSnapshots bool      // it has --snapshot-interval 0 --keep all
 	troubledSince      time.Time // when its operator first saw that it is not ready; zero: it is
 	lastRemedy         time.Time
 
@@ -130,6 +130,7 @@ func (p *peer) config(proc *process) node.Config {
 	}
 	if p.withoutSnapshots {
 		cfg.SnapshotInterval = 0
+		cfg.Keep = ledger.Keep{}
 	}
 	if timeouts := w.setup.TimeoutMillis; len(timeouts) > 0 {
 		cfg.Cutter.Timeout = time.Duration(variant(p.number, timeouts...)) * time.Millisecond

@@ -56,6 +56,7 @@ func (n *Node) openApp() error {
 		App: n.cfg.App, Ledger: n.ledger, Store: store, Trust: n.cfg.AppTrust, Logger: n.cfg.Logger,
 		RefusedFile: n.path(filepath.Join(resultsDir, homefile.Refused)),
 		Network:     app.Network{ID: n.cfg.Genesis.ID(), Name: n.cfg.Genesis.ChainID, Orderers: chain.FromGenesis(n.cfg.Genesis).Orderers},
+		IsDisputed:  func() bool { return len(n.comparison.objectors()) > 0 },
 		Dropped:     func(id block.ID) bool { return n.pool.Dropped(id) != nil },
 		Late:        n.poolChecked,
 		Backfill: func() string {

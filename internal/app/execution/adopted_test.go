@@ -78,6 +78,65 @@ func TestCopiedStateKeepsEarlierResults(t *testing.T) {
 	})
 }
 
+// The peer has the results of three blocks, as from a backup, and the operator vouches for a state.
+func TestTrustedStateDeletesOnlyDoubtfulResults(t *testing.T) {
+	for name, c := range map[string]struct {
+		height     uint64
+		isWrong    bool // the results
+		isDisputed bool
+		isRefused  bool // a replay of block 2
+	}{
+		"ahead":           {height: 5},
+		"one block ahead": {height: 4},
+		"contradicting":   {height: 3, isWrong: true},
+		"disputed":        {height: 5, isWrong: true, isDisputed: true},
+		"refused":         {height: 5, isWrong: true, isRefused: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, t.TempDir())
+				var want error
+				if c.isWrong {
+					w.app.Diverge(2)
+					want = ErrUnknown
+				}
+				w.grow("a", "b", "c")
+				w.start()
+				w.wantProblem("")
+				w.stop()
+				if c.isRefused {
+					w.must(w.runner.refused.set(2))
+				}
+
+				w.grow("d", "e", "f")
+				w.useCopyAt(c.height)
+				w.cfg.Trust = c.height
+				w.cfg.IsDisputed = func() bool { return c.isDisputed }
+				w.start()
+				w.wantProblem("")
+
+				_, err := w.runner.Results(t.Context(), 2)
+				if !errors.Is(err, want) {
+					t.Errorf("the results of block 2: %v, want %v", err, want)
+				}
+			})
+		})
+	}
+}
+
+// useCopyAt replaces the application by one that has the right state at a height, and names no block.
+func (w *world) useCopyAt(height uint64) {
+	w.app = &testapp.App{Anonymous: true}
+	w.cfg.App = w.app
+	for below := range height {
+		b, err := w.cfg.Ledger.Block(below + 1)
+		w.must(err)
+		_, err = w.app.Execute(w.t.Context(), app.Block{Height: b.Height, ID: b.ID(), Txs: b.Txs})
+		w.must(err)
+		w.must(w.app.Commit(w.t.Context()))
+	}
+}
+
 // crashing gives block 2 a wrong result, and cannot commit it.
 type crashing struct {
 	*testapp.App

@@ -202,18 +202,30 @@ func (r *Runner) verifyAfterRefusal(ctx context.Context, state app.State, id blo
 	return r.refused.set(0)
 }
 
-// adopt stores the record of a state whose execution the node has not seen. If it replaces a state that had diverged, or if the
-// operator vouches for it, the earlier results are deleted. A state that a crash explains replaces nothing.
+// adopt stores the record of a state whose execution the node has not seen.
 func (r *Runner) adopt(ctx context.Context, state app.State, id block.ID) error {
 	r.cfg.Logger.Warn("the application's state is adopted, and the results that led to it are unknown", "height", state.Height, "hash", hexOf(state.Hash))
-	s, _ := r.health.now()
-	if isRepair := s.diverged != nil && state.Block == id && !r.followsLastRecord(state.Height); isRepair || state.Height == r.cfg.Trust {
+	if r.replacesResults(state, id) {
 		if err := r.store(ctx, results.AdoptedRecord(0, r.cfg.Network.ID, nil)); err != nil {
 			return err
 		}
 		r.noteReplacement(0)
 	}
 	return r.store(ctx, results.AdoptedRecord(state.Height, id, state.Hash))
+}
+
+// replacesResults reports whether an adopted state repairs a replica. All earlier results are then deleted, since nothing shows which
+// of them are wrong. A state that is merely ahead of them replaces nothing, and neither does one that a crash explains.
+func (r *Runner) replacesResults(state app.State, id block.ID) bool {
+	hasDiverged := r.Diverged() != nil
+	if state.Height != r.cfg.Trust {
+		return hasDiverged && state.Block == id && !r.followsLastRecord(state.Height)
+	}
+
+	isDisputed := r.cfg.IsDisputed != nil && r.cfg.IsDisputed()
+	hasVerdict := hasDiverged || isDisputed || r.refused.height > 0
+	overrulesResults := state.Height < r.cfg.Store.Next()
+	return hasVerdict || overrulesResults
 }
 
 // followsLastRecord reports whether the node may have been killed after Execute at a height, and before it stored the results. An application

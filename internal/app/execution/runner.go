@@ -27,8 +27,8 @@ import (
 	"grapevine/ledger"
 )
 
-// Config configures a runner. Trust, RefusedFile and Dropped are optional. Late is required only for an ABCI
-// application: see Foreign.
+// Config configures a runner. Trust, RefusedFile, IsDisputed and Dropped are optional. Late is required only for an
+// ABCI application: see Foreign.
 type Config struct {
 	App     app.Application
 	Network app.Network
@@ -38,6 +38,8 @@ type Config struct {
 	Trust uint64
 	// RefusedFile is the path of a file that remembers a refused replay across restarts; "": none.
 	RefusedFile string
+	// IsDisputed reports whether another replica's objection to this one stands.
+	IsDisputed func() bool
 	// Backfill describes the old blocks that the node is fetching. It returns "" if the node fetches none.
 	Backfill func() string
 	// Dropped reports whether a change of the rules has removed a transaction from the pool.

@@ -67,7 +67,7 @@ func (n *Node) openApp() error {
 		},
 	})
 	n.comparison = &stateComparison{view: &n.view, app: n.app, results: store, dir: n.path(resultsDir), seed: n.cfg.Seed}
-	return nil
+	return n.disk.Pin(resultsDir)
 }
 
 var errNoApp = errors.New("this node has no application: set Config.App")

@@ -13,6 +13,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/admin/repair"
+	"grapevine/internal/files/dirglob"
 	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/testapp"
@@ -155,6 +156,59 @@ func TestNodeWithAnEmptiedJournalAcknowledgesNothing(t *testing.T) {
 		t.Fatal("the node has acknowledged a transaction")
 	}
 	if err := <-ended; !errors.Is(err, diskwatch.ErrLost) {
+		t.Errorf("the node has ended with %v", err)
+	}
+}
+
+// Results on a volume of their own can only be emptied, which the next block shows.
+func TestNodeWhoseResultsAreDeletedEnds(t *testing.T) {
+	testkit.Slow(t)
+	for name, c := range map[string]struct {
+		deleted string
+		submits bool
+	}{
+		"the directory": {deleted: homefile.Results},
+		"its files":     {deleted: homefile.Results + "/*", submits: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, cfg := openOnlyPeer(t)
+			ended := make(chan error, 1)
+			go func() { ended <- n.Run(t.Context()) }()
+			testkit.WaitNoError(t, "the node is ready", n.Ready)
+
+			execute := func() error {
+				tx := n.NewTx(cfg.Key, []byte("payload"))
+				testkit.Must(n.Submit(t.Context(), []*block.Tx{tx}))
+				_, _, err := n.Result(t.Context(), tx)
+				return err
+			}
+			testkit.NoError(t, execute())
+
+			for _, path := range testkit.Must(dirglob.Match(cfg.Dir, c.deleted)) {
+				testkit.NoError(t, os.RemoveAll(path))
+			}
+			if c.submits && execute() == nil {
+				t.Fatal("the node has served a result that it has not stored")
+			}
+
+			testkit.Wait(t, "the node ends", func() bool { return len(ended) > 0 })
+			if err := <-ended; !errors.Is(err, diskwatch.ErrLost) {
+				t.Errorf("the node has ended with %v", err)
+			}
+		})
+	}
+}
+
+func TestRelativeHomeIsLostWithARenamedWorkingDirectory(t *testing.T) {
+	first, cfg := openOnlyPeer(t)
+	testkit.NoError(t, first.Close())
+	working := t.TempDir()
+	t.Chdir(working)
+
+	cfg.Dir = "another"
+	n := testkit.Must(node.New(cfg))
+	testkit.NoError(t, os.Rename(working, working+".renamed"))
+	if err := n.Run(t.Context()); !errors.Is(err, diskwatch.ErrLost) {
 		t.Errorf("the node has ended with %v", err)
 	}
 }

@@ -118,7 +118,10 @@ func (s *Store) write(r *Record) error {
 	if _, err := s.file.WriteAt(frame(r.raw, s.seed), int64(lastOf(s.offsets))); err != nil {
 		return err
 	}
-	return s.file.Sync()
+	if err := s.file.Sync(); err != nil {
+		return err
+	}
+	return diskwatch.CheckOpen(s.file, s.file.Name())
 }
 
 // fitsLastSegment reports whether a record can be appended to the last segment.

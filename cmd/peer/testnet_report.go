@@ -16,6 +16,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/peer/internal/blocklog"
 	"grapevine/testnet/ledgers"
+	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"
 )
@@ -27,7 +28,8 @@ exit code is 6 if the ledgers have forked, or if a peer is still behind after --
 A latency is the time from a block's creation to its acceptance by a peer other than the
 orderer. With --last the table, its totals and the JSON have only the last blocks. The
 command warns if the logs lack blocks. It does not compare the ledgers of peers that are
-down, so of a stopped testnet it reads only the logs.
+down, so of a stopped testnet it reads only the logs. If all peers have ended without
+peer testnet down, it prints the same, and the exit code is 4.
 
 In JSON, asked is the number of compared peers, and down lists the others. If agree is
 false, then fork is the height of a fork, behind lists peers, or no peer was asked.`
@@ -84,6 +86,9 @@ func testnetReport() *cobra.Command {
 			return err
 		}
 		logs.warnOfGap(r, last)
+		if r.Asked == 0 {
+			return n.checkTakenDown()
+		}
 		return reportProblems(finding, *timeout)
 	})
 	return cmd
@@ -113,6 +118,16 @@ func (n *network) compareLedgers(ctx context.Context, timeout time.Duration) (re
 		}
 	}
 	return r, finding, nil
+}
+
+// checkTakenDown returns an error if the peers, of which none runs, have crashed or were killed. Only peer testnet down clears the
+// records of their processes.
+func (n *network) checkTakenDown() error {
+	hasCrashed := func(p local.Peer) bool { return p.Process != local.Process{} }
+	if !slices.ContainsFunc(n.Peers, hasCrashed) {
+		return nil
+	}
+	return cli.Unreachable(fmt.Errorf("all peers have ended without peer testnet down: see peer testnet logs, and %s", n.startHint()))
 }
 
 // numbersExcept returns the numbers of all peers but some.

@@ -305,7 +305,7 @@ func (n *Network) kill(peers ...int) error {
 		if gone, err := p.Process.await(killPatience); err != nil || !gone {
 			errs = append(errs, err, fmt.Errorf("%s: process %d is still there %v after SIGKILL", p.Name(), p.Process.PID, killPatience))
 		} else {
-			p.Process = Process{}
+			p.Process.PID = 0 // Started remains, and tells a crash from a stop
 		}
 	}
 	return errors.Join(errs...)
@@ -360,11 +360,13 @@ func (n *Network) stopAll(patience time.Duration) ([]Stopped, error) {
 		p := &n.Peers[i].Process
 		gone, err := p.await(time.Until(deadline))
 		errs = append(errs, err)
-		if gone {
-			*p = Process{}
-		} else {
+		if !gone {
 			stopped[i].How = "killed"
 			errs = append(errs, n.kill(i))
+			gone = p.PID == 0
+		}
+		if gone {
+			*p = Process{}
 		}
 	}
 	return stopped, errors.Join(append(errs, n.stopApps(patience))...) // after the peers, which would report their absence

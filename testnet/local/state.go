@@ -83,7 +83,7 @@ type Peer struct {
 	Home    string   `json:"home"`
 	API     string   `json:"api"`
 	Listen  []string `json:"listen"`
-	Process Process  `json:"process"`      // the last process started; zero: it was stopped, or never started
+	Process Process  `json:"process"`      // the last process started, without its PID after Kill; zero: it was stopped, or never started
 	App     App      `json:"app,omitzero"` // zero: the testnet has no applications
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"grapevine/block"
+	"grapevine/internal/test/testkit"
 )
 
 type text string
@@ -48,5 +49,25 @@ func TestReserve(t *testing.T) {
 	clear(middle)
 	if got, torn, err := parse(); err != nil || !torn || !slices.Equal(got, saved[:len(saved)-1]) {
 		t.Errorf("with a sector that was not written: %d records, torn: %v, %v", len(got), torn, err)
+	}
+}
+
+// The running orderer has the only copy of its votes, which would be lost if it ended.
+func TestDeletedLogIsWrittenAgainWithTheWholeState(t *testing.T) {
+	const magic = "TST\x01"
+	f := New(filepath.Join(t.TempDir(), "log"), magic, block.ID{1})
+	defer f.Close()
+	testkit.NoError(t, f.Save(text("first"), text("first")))
+
+	testkit.NoError(t, os.Remove(f.Path))
+	testkit.NoError(t, f.Save(text("second"), text("first and second")))
+
+	var records []string
+	_, err := Read(f.Path, magic, block.ID{1}, func(content []byte) error {
+		records = append(records, string(content))
+		return nil
+	})
+	if err != nil || !slices.Equal(records, []string{"first and second"}) {
+		t.Errorf("the next start finds %q, %v", records, err)
 	}
 }

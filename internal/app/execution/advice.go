@@ -34,17 +34,18 @@ func (r *Runner) errMayBePartial(height uint64) error {
 	if last == nil {
 		return err
 	}
-	return fmt.Errorf("%w; the last attempt: %w; if no snapshot works, put its last state back; %s", err, last, r.replayAdvice())
+	return fmt.Errorf("%w; the last attempt: %w; if no snapshot works, put its last state back; %s", err, last, replayAdvice(r.cfg.Ledger.Base()))
 }
 
 // errIncomplete is the error for a partial state that no snapshot has replaced.
 func (r *Runner) errIncomplete(cause error) error {
-	return fmt.Errorf("its restore from a snapshot is incomplete: %w; put its last state back, or %s; %s", cause, resetAdvice, r.replayAdvice())
+	return fmt.Errorf("its restore from a snapshot is incomplete: %w; put its last state back, or %s; %s",
+		cause, resetAdvice, replayAdvice(r.cfg.Ledger.Base()))
 }
 
-// replayAdvice says how to do without snapshots that the application cannot restore.
-func (r *Runner) replayAdvice() string {
-	if r.cfg.Ledger.Base() > 1 {
+// replayAdvice says how to do without snapshots that the application cannot restore, given the ledger's first height.
+func replayAdvice(base uint64) string {
+	if base > 1 {
 		return "the ledger is pruned, so the program must be able to read a snapshot"
 	}
 	return "to replay the chain instead, stop the peer, reset the application, run peer reset snapshots, " +

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -72,14 +73,15 @@ func (n *node) SubmitTxs(ctx context.Context, req *connect.Request[apipb.SubmitT
 		indexes = append(indexes, i)
 	}
 
-	if err := n.submitAndWait(ctx, req.Msg.GetWait(), txs, indexes, verdicts); err != nil {
+	if err := n.submitAndWait(ctx, req.Msg, txs, indexes, verdicts); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&apipb.SubmitTxsResponse{Verdicts: verdicts, Note: n.cfg.Note()}), nil
 }
 
-// submitAndWait calls submit, and then waits for the given nanoseconds until the transactions are committed.
-func (n *node) submitAndWait(ctx context.Context, wait int64, txs []*block.Tx, indexes []int, verdicts []*apipb.TxVerdict) error {
+// submitAndWait calls submit, and then waits as the request asks until the transactions are committed.
+func (n *node) submitAndWait(ctx context.Context, req *apipb.SubmitTxsRequest, txs []*block.Tx, indexes []int, verdicts []*apipb.TxVerdict) error {
+	wait := req.GetWait()
 	if wait == 0 {
 		return n.submit(ctx, txs, indexes, verdicts)
 	}
@@ -93,6 +95,11 @@ func (n *node) submitAndWait(ctx context.Context, wait int64, txs []*block.Tx, i
 
 	if err := n.submit(ctx, txs, indexes, verdicts); err != nil {
 		return err
+	}
+
+	hasRefusal := slices.ContainsFunc(verdicts, func(v *apipb.TxVerdict) bool { return v.Status == StatusRefused })
+	if hasRefusal && req.GetPromptRefusals() {
+		return nil
 	}
 	return n.awaitVerdicts(waiting, txs, indexes, verdicts)
 }
@@ -308,6 +315,8 @@ func (n *node) status() *apipb.GetStatusResponse {
 		Keep:      n.cfg.Ledger.Keep().String(),
 		DiskBytes: n.cfg.Ledger.DiskBytes(),
 		Backfill:  own.Backfill,
+
+		PromptRefusals: true,
 	}
 	for _, o := range own.Orderers {
 		res.Orderers = append(res.Orderers, &apipb.Orderer{

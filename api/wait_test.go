@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"grapevine/block"
+	"grapevine/internal/client/apicall"
 )
 
 // waitingClient returns a client of a world in virtual time, which waits for 10 s.
@@ -59,6 +60,22 @@ func TestSubmitWaits(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPromptRefusalsEndTheWait(t *testing.T) {
+	inBubble(t, nil, func(w *world) {
+		node := apicall.Of(w.waitingClient())
+		wait := apicall.Wait{Time: time.Minute, PromptRefusals: true}
+		forged := w.tx("a").TxFields.WithSignature(block.Signature{})
+
+		for want, txs := range map[time.Duration][]*block.Tx{0: {w.tx("b"), forged}, wait.Time: {w.tx("c"), w.tx("d")}} {
+			begun := time.Now()
+			verdicts, err := node.SubmitWith(w.t.Context(), wait, txs)
+			if err != nil || verdicts[0].Status != StatusAccepted || time.Since(begun) != want {
+				w.t.Errorf("after %v: %v, %v; want an acceptance after %v", time.Since(begun), verdicts, err, want)
+			}
+		}
+	})
 }
 
 func TestLookUpWaitsWhilePending(t *testing.T) {

@@ -32,11 +32,12 @@ const (
 )
 
 type SubmitTxsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Txs           [][]byte               `protobuf:"bytes,1,rep,name=txs,proto3" json:"txs,omitempty"`          // canonical bytes; at most Limits.max_submit_txs and max_submit_bytes
-	Wait          *int64                 `protobuf:"varint,2,opt,name=wait,proto3,oneof" json:"wait,omitempty"` // wait this long, a minute at most, until they are committed; earlier releases do not wait
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Txs            [][]byte               `protobuf:"bytes,1,rep,name=txs,proto3" json:"txs,omitempty"`                                                    // canonical bytes; at most Limits.max_submit_txs and max_submit_bytes
+	Wait           *int64                 `protobuf:"varint,2,opt,name=wait,proto3,oneof" json:"wait,omitempty"`                                           // wait this long, a minute at most, until they are committed; earlier releases do not wait
+	PromptRefusals *bool                  `protobuf:"varint,3,opt,name=prompt_refusals,json=promptRefusals,proto3,oneof" json:"prompt_refusals,omitempty"` // do not wait if any of them is refused; only for a node whose status has this field set
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SubmitTxsRequest) Reset() {
@@ -81,6 +82,13 @@ func (x *SubmitTxsRequest) GetWait() int64 {
 		return *x.Wait
 	}
 	return 0
+}
+
+func (x *SubmitTxsRequest) GetPromptRefusals() bool {
+	if x != nil && x.PromptRefusals != nil {
+		return *x.PromptRefusals
+	}
+	return false
 }
 
 type SubmitTxsResponse struct {
@@ -3931,6 +3939,7 @@ type GetStatusResponse struct {
 	BlockLimitBytes  uint64                 `protobuf:"varint,33,opt,name=block_limit_bytes,json=blockLimitBytes,proto3" json:"block_limit_bytes,omitempty"`  // the largest body that the next block may have; 0 unless this node makes the blocks
 	Ordering         string                 `protobuf:"bytes,34,opt,name=ordering,proto3" json:"ordering,omitempty"`                                          // the protocol of the orderers: solo, bft or raft; empty in releases up to 0.6.0
 	Fanout           uint32                 `protobuf:"varint,35,opt,name=fanout,proto3" json:"fanout,omitempty"`                                             // the setting fanout: to how many neighbours a block is pushed; 0: computed from the network's size
+	PromptRefusals   bool                   `protobuf:"varint,36,opt,name=prompt_refusals,json=promptRefusals,proto3" json:"prompt_refusals,omitempty"`       // the node knows this field of SubmitTxsRequest; false in releases up to 0.7.0
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4208,6 +4217,13 @@ func (x *GetStatusResponse) GetFanout() uint32 {
 		return x.Fanout
 	}
 	return 0
+}
+
+func (x *GetStatusResponse) GetPromptRefusals() bool {
+	if x != nil {
+		return x.PromptRefusals
+	}
+	return false
 }
 
 // BFTStatus is what an orderer of BFT has seen since its start.
@@ -5752,11 +5768,13 @@ var File_api_apipb_api_proto protoreflect.FileDescriptor
 
 const file_api_apipb_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/apipb/api.proto\x12\fgrapevine.v1\"F\n" +
+	"\x13api/apipb/api.proto\x12\fgrapevine.v1\"\x88\x01\n" +
 	"\x10SubmitTxsRequest\x12\x10\n" +
 	"\x03txs\x18\x01 \x03(\fR\x03txs\x12\x17\n" +
-	"\x04wait\x18\x02 \x01(\x03H\x00R\x04wait\x88\x01\x01B\a\n" +
-	"\x05_wait\"\\\n" +
+	"\x04wait\x18\x02 \x01(\x03H\x00R\x04wait\x88\x01\x01\x12,\n" +
+	"\x0fprompt_refusals\x18\x03 \x01(\bH\x01R\x0epromptRefusals\x88\x01\x01B\a\n" +
+	"\x05_waitB\x12\n" +
+	"\x10_prompt_refusals\"\\\n" +
 	"\x11SubmitTxsResponse\x123\n" +
 	"\bverdicts\x18\x01 \x03(\v2\x17.grapevine.v1.TxVerdictR\bverdicts\x12\x12\n" +
 	"\x04note\x18\x02 \x01(\tR\x04note\"\xbd\x02\n" +
@@ -6097,7 +6115,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x10\n" +
 	"\x03txs\x18\x02 \x01(\rR\x03txs\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\rR\x05bytes\"\x12\n" +
-	"\x10GetStatusRequest\"\xff\a\n" +
+	"\x10GetStatusRequest\"\xa8\b\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1a\n" +
 	"\bsoftware\x18\x02 \x01(\tR\bsoftware\x12\x19\n" +
@@ -6141,7 +6159,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"bottleneck\x12*\n" +
 	"\x11block_limit_bytes\x18! \x01(\x04R\x0fblockLimitBytes\x12\x1a\n" +
 	"\bordering\x18\" \x01(\tR\bordering\x12\x16\n" +
-	"\x06fanout\x18# \x01(\rR\x06fanout\"\xc4\x01\n" +
+	"\x06fanout\x18# \x01(\rR\x06fanout\x12'\n" +
+	"\x0fprompt_refusals\x18$ \x01(\bR\x0epromptRefusals\"\xc4\x01\n" +
 	"\tBFTStatus\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\rR\x05round\x12:\n" +
 	"\vlast_change\x18\x02 \x01(\v2\x19.grapevine.v1.RoundChangeR\n" +

@@ -135,11 +135,26 @@ func (n *Node) Blocks(ctx context.Context, req *apipb.WatchBlocksRequest) iter.S
 // Submit submits transactions, in as many requests as necessary, each of which waits so long for their commit. If a request fails, it
 // returns the error, and the verdicts from the requests before. It adds Code and Retry to temporary refusals by earlier releases.
 func (n *Node) Submit(ctx context.Context, wait time.Duration, txs []*block.Tx) ([]*apipb.TxVerdict, error) {
+	return n.SubmitWith(ctx, Wait{Time: wait}, txs)
+}
+
+// Wait says how a submission waits for the commit.
+type Wait struct {
+	Time time.Duration
+	// PromptRefusals means that a request does not wait if the node refuses any of its transactions.
+	PromptRefusals bool
+}
+
+// SubmitWith is Submit with all options of the wait.
+func (n *Node) SubmitWith(ctx context.Context, wait Wait, txs []*block.Tx) ([]*apipb.TxVerdict, error) {
 	ctx, attempts := apiconn.Track(ctx)
 	verdicts := make([]*apipb.TxVerdict, 0, len(txs))
 	for len(txs) > 0 {
 		count := SubmitBatch(txs)
-		req := &apipb.SubmitTxsRequest{Txs: make([][]byte, count), Wait: nanoseconds(wait)}
+		req := &apipb.SubmitTxsRequest{Txs: make([][]byte, count), Wait: nanoseconds(wait.Time)}
+		if wait.PromptRefusals {
+			req.PromptRefusals = new(true)
+		}
 		for i, t := range txs[:count] {
 			req.Txs[i] = t.Bytes()
 		}

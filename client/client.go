@@ -31,6 +31,7 @@ type Config struct {
 	// Network is the ID of the network's genesis. Zero means that of the peers, which must agree.
 	Network block.ID
 	// Patience is how long a call or a stream continues while no peer answers, or all are busy. Zero means a minute.
+	// With busy peers it counts from the last success of any submission of this client.
 	Patience time.Duration
 	// Logger gets a warning if a stream begins beyond the end of the chain. Nil means slog.Default().
 	Logger *slog.Logger
@@ -57,10 +58,9 @@ type Config struct {
 // Client is a client of a network. It is safe for concurrent use.
 type Client struct {
 	handle
-	peers    *failover.Peers
-	key      sig.Key
-	patience time.Duration
-	logger   *slog.Logger // nil: the default
+	peers  *failover.Peers
+	key    sig.Key
+	logger *slog.Logger // nil: the default
 
 	statusTurn chan struct{} // a lock: see recentStatus
 
@@ -103,7 +103,7 @@ func New(cfg Config) (*Client, error) {
 		peers.Nodes = append(peers.Nodes, apicall.New(conn))
 	}
 	p := failover.New(peers)
-	return &Client{handle: p.Handle(), peers: p, key: cfg.Key, patience: peers.Patience, logger: cfg.Logger, statusTurn: make(chan struct{}, 1)}, nil
+	return &Client{handle: p.Handle(), peers: p, key: cfg.Key, logger: cfg.Logger, statusTurn: make(chan struct{}, 1)}, nil
 }
 
 // connect returns a connection to the peer with an index.

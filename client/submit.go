@@ -18,8 +18,6 @@ import (
 const (
 	// statusAge is for how long a peer's height and limits serve for signing.
 	statusAge = time.Second
-	// submitWait is how long a submission waits for the commit. Most transactions then need a single request.
-	submitWait = time.Second
 	// maxRequest is the size above which a peer gives no verdict on a transaction, but refuses the request. No network allows as much.
 	maxRequest = 4 << 20
 )
@@ -46,7 +44,7 @@ func (e *RefusedError) Error() string { return "the transaction was refused: " +
 
 // Receipt is what is known of a transaction.
 type Receipt struct {
-	// Tx is the signed transaction. It is also set with an error, unless the signing has failed.
+	// Tx is the signed transaction. It is also set with an error, unless the call has ended before the signing.
 	Tx *block.Tx
 	// Height and Index are its place in the chain. Height is 0 unless it is known to be committed.
 	Height uint64
@@ -61,11 +59,17 @@ type Receipt struct {
 
 // Submit signs a payload and commits it. Concurrent calls share requests, and have no order: see SubmitAll.
 func (c *Client) Submit(ctx context.Context, payload []byte) (Receipt, error) {
+	slot, err := c.peers.Enter(causeless{ctx}, block.TxOverhead+len(payload)) // first, so that the wait costs no lifetime
+	if err != nil {
+		return Receipt{}, withCause(ctx, err)
+	}
+	defer slot.Leave()
+
 	signed, err := c.sign(ctx, payload)
 	if err != nil {
 		return Receipt{}, err
 	}
-	return c.commit(ctx, signed)
+	return c.commit(ctx, slot, signed)
 }
 
 // Sign returns a transaction with a random nonce, which expires after nearly the network's max_lifetime. Store it with its method Bytes,
@@ -81,7 +85,13 @@ func (c *Client) Commit(ctx context.Context, tx *block.Tx) (Receipt, error) {
 	if tx == nil || tx.Kind != block.KindPayload {
 		return Receipt{Tx: tx}, errors.New("committing: want a signed transaction with a payload")
 	}
-	return c.commit(ctx, failover.Signed{Tx: tx})
+
+	slot, err := c.peers.Enter(causeless{ctx}, tx.Size())
+	if err != nil {
+		return Receipt{Tx: tx}, withCause(ctx, err)
+	}
+	defer slot.Leave()
+	return c.commit(ctx, slot, failover.Signed{Tx: tx})
 }
 
 func (c *Client) sign(ctx context.Context, payload []byte) (failover.Signed, error) {
@@ -140,22 +150,30 @@ func (c *Client) recentStatus(ctx context.Context) (*apipb.GetStatusResponse, er
 	return status, nil
 }
 
-func (c *Client) commit(ctx context.Context, signed failover.Signed) (Receipt, error) {
+func (c *Client) commit(ctx context.Context, slot *failover.Slot, signed failover.Signed) (Receipt, error) {
 	if size := signed.Tx.Size(); size > maxRequest {
 		reason := fmt.Sprintf("it is too large: %d bytes, want at most the network's max_tx_bytes", size)
 		return c.conclude(ctx, signed, failover.Verdict{}, &RefusedError{Code: string(refusal.TooLarge), Reason: reason})
 	}
-	verdicts, err := c.peers.Submit(causeless{ctx}, []*block.Tx{signed.Tx}, submitWait, c.patience)
-	return c.conclude(ctx, signed, verdicts[0], err)
+
+	verdicts, errs := slot.Commit(causeless{ctx}, []*block.Tx{signed.Tx})
+	receipt, err := c.conclude(ctx, signed, verdicts[0], errs[0])
+	if err == nil {
+		slot.Progress() // a look-up may have found the outcome
+	}
+	return receipt, err
 }
 
 // conclude waits for the outcome of a transaction, given the last verdict and the error of its submission.
 func (c *Client) conclude(ctx context.Context, signed failover.Signed, v failover.Verdict, err error) (Receipt, error) {
-	r := Receipt{Tx: signed.Tx}
+	r := Receipt{Tx: signed.Tx, Height: v.GetHeight(), Index: int(v.GetIndex())}
 	var result *apipb.TxResult
-	if err == nil {
+	switch {
+	case r.Height > 0:
+		result = v.Result
+	case err == nil:
 		result, err = c.place(causeless{ctx}, signed, v, &r)
-	} else if v.InDoubt || v.GetCode() == string(refusal.Undetermined) {
+	case v.InDoubt, v.GetCode() == string(refusal.Undetermined):
 		err = fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
 
@@ -164,14 +182,16 @@ func (c *Client) conclude(ctx context.Context, signed failover.Signed, v failove
 		c.status = nil
 		c.mu.Unlock()
 	}
-	if err != nil {
+	if r.Height == 0 {
 		return r, fmt.Errorf("transaction %s: %w", r.Tx.ID().Short(), withCause(ctx, err))
 	}
+
 	c.raiseFloor(r.Height)
-	if result == nil && c.peers.HasApp() {
-		if result, err = c.peers.Result(causeless{ctx}, r.Tx.ID()); err != nil {
-			return r, fmt.Errorf("transaction %s in block %d: %w: %w", r.Tx.ID().Short(), r.Height, ErrNoResult, withCause(ctx, err))
-		}
+	if err == nil && result == nil && c.peers.HasApp() {
+		result, err = c.peers.Result(causeless{ctx}, r.Tx.ID())
+	}
+	if err != nil {
+		return r, fmt.Errorf("transaction %s in block %d: %w: %w", r.Tx.ID().Short(), r.Height, ErrNoResult, withCause(ctx, err))
 	}
 	r.Result, r.Executed, r.Truncated = resultOf(result), result != nil, result.GetTruncated()
 	return r, nil
@@ -181,9 +201,6 @@ func (c *Client) conclude(ctx context.Context, signed failover.Signed, v failove
 // It also returns the application's result, if the peer's answer has it.
 func (c *Client) place(ctx context.Context, signed failover.Signed, v failover.Verdict, r *Receipt) (*apipb.TxResult, error) {
 	switch code := refusal.Code(v.GetCode()); {
-	case v.Height > 0:
-		r.Height, r.Index = v.Height, int(v.Index)
-		return v.Result, nil
 	case v.Status != apicall.StatusRefused:
 	case code == refusal.Expired:
 		return nil, ErrExpired

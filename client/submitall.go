@@ -75,6 +75,17 @@ func (c *Client) submitGroup(ctx context.Context, payloads [][]byte, receipts []
 		return
 	}
 
+	sizes := make([]int, len(payloads))
+	for i, payload := range payloads {
+		sizes[i] = block.TxOverhead + len(payload)
+	}
+	slot, err := c.peers.Enter(causeless{ctx}, sizes...)
+	if err != nil {
+		errs[0] = withCause(ctx, err)
+		return
+	}
+	defer slot.Leave()
+
 	sign, err := c.signer(ctx)
 	if err != nil {
 		errs[0] = err
@@ -87,8 +98,8 @@ func (c *Client) submitGroup(ctx context.Context, payloads [][]byte, receipts []
 		txs[i] = signed[i].Tx
 	}
 
-	verdicts, failures := c.peers.CommitInOrder(causeless{ctx}, txs)
-	var concluding sync.WaitGroup // each may have to wait for its result
+	verdicts, failures := slot.Commit(causeless{ctx}, txs)
+	var concluding sync.WaitGroup // each verdict without a height needs a look-up
 	for i := range signed {
 		concluding.Go(func() { receipts[i], errs[i] = c.conclude(ctx, signed[i], verdicts[i], failures[i]) })
 	}

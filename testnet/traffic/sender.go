@@ -334,10 +334,17 @@ func (s *Sender) Follow(ctx context.Context, from *apipb.GetStatusResponse) func
 // each transaction. After an error a verdict may be nil: the node did not answer, and may still have
 // taken the transaction.
 func Settle(ctx context.Context, node *api.Client, txs []*block.Tx, patience time.Duration) ([]*apipb.TxVerdict, error) {
-	settled, err := failover.One(apicall.Of(node)).Submit(ctx, txs, apicall.WaitOf(node), patience)
+	peer := failover.One(apicall.Of(node))
 	verdicts := make([]*apipb.TxVerdict, len(txs))
-	for i, v := range settled {
-		verdicts[i] = v.TxVerdict
+	for first := 0; first >= 0; first = slices.Index(verdicts, nil) {
+		settled, err := peer.Submit(ctx, txs[first:], apicall.WaitOf(node), patience)
+		for i, v := range settled {
+			verdicts[first+i] = v.TxVerdict
+		}
+		if err != nil {
+			return verdicts, err
+		}
+		patience = 0 // what Submit has left out gets one attempt
 	}
-	return verdicts, err
+	return verdicts, nil
 }

@@ -166,7 +166,7 @@ const expiredReason = "in no block up to its expiry height: submit it again"
 // and behind a load balancer another one reports the status. So a verdict must confirm the expiry, since one node decides all of it.
 func (w *waiter) pastExpiry(ctx context.Context, t *block.Tx) (*Outcome, error) {
 	if !w.tour.peers.alone {
-		verdicts, err := w.tour.peers.submitTo(ctx, w.tour.at, turn, []*block.Tx{t})
+		verdicts, err := w.tour.peers.submitTo(ctx, w.tour.at, apicall.Wait{Time: turn}, []*block.Tx{t})
 		if err != nil {
 			return nil, err
 		}
@@ -192,7 +192,7 @@ func (w *waiter) pastExpiry(ctx context.Context, t *block.Tx) (*Outcome, error) 
 // pastIndex returns the outcome of a transaction past its expiry height, at a node whose index begins at knownFrom. The node's verdict
 // may still be certain, since it knows from which height on the transaction was valid.
 func (w *waiter) pastIndex(ctx context.Context, node *apicall.Node, t *block.Tx, knownFrom uint64) (*Outcome, error) {
-	switch verdicts, err := w.tour.peers.submitTo(ctx, w.tour.at, 0, []*block.Tx{t}); {
+	switch verdicts, err := w.tour.peers.submitTo(ctx, w.tour.at, apicall.Wait{}, []*block.Tx{t}); {
 	case err != nil && !isFinal(err):
 		return nil, err
 	case err == nil && verdicts[0].Code == string(refusal.Expired):

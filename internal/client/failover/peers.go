@@ -48,6 +48,7 @@ type Peers struct {
 
 	nodes    []*apicall.Node
 	sharing  []sharing // by peer
+	window   window
 	patience time.Duration
 	onOutage func(error) // see KeepTrying; may be nil
 	// alone means that there is one peer, no retry, and no network to hold it against. Calls then pass straight through.
@@ -73,7 +74,7 @@ func New(cfg Config) *Peers {
 
 	p.sharing = make([]sharing, len(p.nodes))
 	for i := range p.sharing {
-		p.sharing[i].send = func(ctx context.Context, wait time.Duration, txs []*block.Tx) reply {
+		p.sharing[i].send = func(ctx context.Context, wait apicall.Wait, txs []*block.Tx) reply {
 			return p.request(ctx, i, wait, txs)
 		}
 	}
@@ -188,6 +189,7 @@ func (p *Peers) record(i int, s *apipb.GetStatusResponse) error {
 	if err := p.compare(i, s.GenesisId, "the network "+s.ChainId); err != nil {
 		return err
 	}
+	p.sharing[i].hasPromptRefusals.Store(s.PromptRefusals)
 	p.checked[i], p.hasApp, p.height = true, p.hasApp || s.App != nil, max(p.height, s.Height)
 	return nil
 }

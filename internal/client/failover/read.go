@@ -19,9 +19,12 @@ func (p *Peers) HasApp() bool {
 
 var errNotExecuted = errors.New("has not executed the transaction yet")
 
-// Result returns the application's result of a committed transaction. It waits for the execution as it would for a peer that is down.
+// Result returns the application's result of a committed transaction. It waits for the execution until no transaction
+// of the client has succeeded for the patience.
 func (p *Peers) Result(ctx context.Context, id block.ID) (result *apipb.TxResult, err error) {
-	err = p.newTour().do(ctx, turn, func(ctx context.Context, node *apicall.Node) error {
+	t := p.newTour()
+	t.isCommit = true
+	err = t.do(ctx, turn, func(ctx context.Context, node *apicall.Node) error {
 		got, err := node.Tx(ctx, id, turn)
 		switch result = got.GetResult(); {
 		case err != nil || result != nil:

@@ -4,9 +4,12 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/client/apicall"
 	"grapevine/internal/text/refusal"
 )
 
@@ -20,10 +23,13 @@ const (
 	maxSharedBytes = 64 << 10
 )
 
+func isSharable(tx *block.Tx) bool { return tx.Size() <= maxSharedBytes/2 }
+
 // sharing puts concurrent submissions to one peer into common requests, which cost the network far less. Each submission
 // keeps its own tour, and so its retries and time limits.
 type sharing struct {
-	send func(ctx context.Context, wait time.Duration, txs []*block.Tx) reply
+	send              func(ctx context.Context, wait apicall.Wait, txs []*block.Tx) reply
+	hasPromptRefusals atomic.Bool // as the peer's last status says
 
 	mu        sync.Mutex     // guards all below, and the calls of requests
 	running   int            // requests without an answer
@@ -33,13 +39,17 @@ type sharing struct {
 // sharedRequest is a request for several calls. It ends when the last of them has left.
 type sharedRequest struct {
 	wait   time.Duration
-	calls  []*sharedCall // those that have not left
+	calls  []*sharedCall // those that have neither left nor got a refusal
 	bytes  int
 	cancel context.CancelCauseFunc // nil: it is not sent yet
 }
 
 func (r *sharedRequest) has(tx *block.Tx) bool {
 	return slices.ContainsFunc(r.calls, func(c *sharedCall) bool { return c.tx.ID() == tx.ID() })
+}
+
+func (r *sharedRequest) remove(call *sharedCall) {
+	r.calls = slices.DeleteFunc(r.calls, func(c *sharedCall) bool { return c == call })
 }
 
 type sharedCall struct {
@@ -56,7 +66,7 @@ func (s *sharing) submit(ctx context.Context, wait time.Duration, tx *block.Tx) 
 	request := s.join(call, wait)
 	if request == nil {
 		defer s.finish()
-		return s.send(ctx, wait, []*block.Tx{tx})
+		return s.send(ctx, apicall.Wait{Time: wait}, []*block.Tx{tx})
 	}
 
 	var got reply
@@ -72,7 +82,7 @@ func (s *sharing) submit(ctx context.Context, wait time.Duration, tx *block.Tx) 
 		return got
 	}
 
-	alone := s.send(ctx, wait, []*block.Tx{tx})
+	alone := s.send(ctx, apicall.Wait{Time: wait}, []*block.Tx{tx})
 	alone.inDoubt = alone.inDoubt || got.inDoubt || hasAppFailed && got.verdicts[0].GetInDoubt()
 	return alone
 }
@@ -84,7 +94,7 @@ func (s *sharing) join(call *sharedCall, wait time.Duration) *sharedRequest {
 
 	size, r := call.tx.Size(), s.gathering
 	isLone := s.running == 0 && r == nil
-	if isLone || size > maxSharedBytes/2 {
+	if isLone || !isSharable(call.tx) {
 		s.running++
 		return nil
 	}
@@ -120,26 +130,67 @@ func (s *sharing) run(r *sharedRequest) {
 	s.running++
 	s.mu.Unlock()
 
+	wait := apicall.Wait{Time: r.wait, PromptRefusals: len(calls) > 1 && s.hasPromptRefusals.Load()}
+	whole := s.send(ctx, wait, txsOf(calls)) // without transactions it sends nothing
+	if wait.PromptRefusals && slices.ContainsFunc(whole.verdicts, isRefusal) {
+		calls, whole = s.awaitRest(ctx, r, calls, whole)
+	}
+	s.finish()
+
+	for i, call := range calls {
+		call.reply <- whole.part(i)
+	}
+}
+
+// awaitRest delivers the refusals of a reply for which the peer has not waited. It repeats the request for the other calls,
+// and returns these with their reply. No new call joins them, so no further refusal can end their wait.
+func (s *sharing) awaitRest(ctx context.Context, r *sharedRequest, calls []*sharedCall, first reply) ([]*sharedCall, reply) {
+	var rest []*sharedCall
+	var taken []*apipb.TxVerdict
+	s.mu.Lock()
+	for i, call := range calls {
+		if isRefusal(first.verdicts[i]) {
+			r.remove(call)
+			call.reply <- first.part(i)
+			continue
+		}
+		rest = append(rest, call)
+		taken = append(taken, first.verdicts[i])
+	}
+	s.mu.Unlock()
+
+	second := s.send(ctx, apicall.Wait{Time: r.wait}, txsOf(rest))
+	second.inDoubt = true
+	for i, v := range second.verdicts {
+		if isRefusal(v) { // a full peer refuses even what it has
+			second.verdicts[i] = taken[i]
+		}
+	}
+	return rest, second
+}
+
+func isRefusal(v *apipb.TxVerdict) bool { return v.GetStatus() == apicall.StatusRefused }
+
+func txsOf(calls []*sharedCall) []*block.Tx {
 	txs := make([]*block.Tx, len(calls))
 	for i, call := range calls {
 		txs[i] = call.tx
 	}
-	whole := s.send(ctx, r.wait, txs) // without transactions it sends nothing
-	s.finish()
+	return txs
+}
 
-	for i, call := range calls {
-		part := whole
-		if whole.err == nil {
-			part.verdicts = whole.verdicts[i : i+1]
-		}
-		call.reply <- part
+// part returns the reply to the transaction with an index.
+func (r reply) part(i int) reply {
+	if r.err == nil {
+		r.verdicts = r.verdicts[i : i+1]
 	}
+	return r
 }
 
 // leave takes a call out of a request, and returns what is known of its transaction.
 func (s *sharing) leave(r *sharedRequest, call *sharedCall, cause error) reply {
 	s.mu.Lock()
-	r.calls = slices.DeleteFunc(r.calls, func(c *sharedCall) bool { return c == call })
+	r.remove(call)
 	isSent, isLast := r.cancel != nil, len(r.calls) == 0
 	s.mu.Unlock()
 

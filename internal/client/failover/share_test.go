@@ -10,6 +10,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/client/apicall"
 )
 
 func TestCallsJoinAndLeaveSharedRequests(t *testing.T) {
@@ -34,7 +35,7 @@ func TestCallsJoinAndLeaveSharedRequests(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var mu sync.Mutex
 			var requests []int
-			s := &sharing{send: func(ctx context.Context, _ time.Duration, txs []*block.Tx) reply {
+			s := &sharing{send: func(ctx context.Context, _ apicall.Wait, txs []*block.Tx) reply {
 				mu.Lock()
 				requests = append(requests, len(txs))
 				mu.Unlock()

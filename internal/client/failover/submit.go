@@ -28,7 +28,8 @@ type Verdict struct {
 
 // Submit submits transactions, and asks the peer to wait so long for their commit. It repeats those that are refused temporarily, until
 // none was taken for the duration of patience. It tries other peers for those that a peer refuses for a reason of its own. It returns a
-// verdict for each transaction, also with an error.
+// verdict for each transaction, also with an error. Once it has given a transaction up, it sends no further request, which
+// could overtake it. The verdicts of those requests are empty.
 func (p *Peers) Submit(ctx context.Context, txs []*block.Tx, wait, patience time.Duration) ([]Verdict, error) {
 	s, all := p.newSubmission(txs, wait)
 	send := func(open []int) ([]int, error) { return s.send(ctx, open) }
@@ -37,18 +38,15 @@ func (p *Peers) Submit(ctx context.Context, txs []*block.Tx, wait, patience time
 	for first := 0; first < len(txs); {
 		end := first + apicall.SubmitBatch(txs[first:])
 		refused, err := Insist(ctx, patience, all[first:end], send)
-		if err != nil {
+		if err != nil || len(refused) > 0 {
 			return s.verdicts, err
-		}
-		if len(refused) > 0 {
-			patience = 0 // it has ended for all
 		}
 		first = end
 	}
 	return s.verdicts, nil
 }
 
-// submission is the state of one call of Submit or CommitInOrder. Its slices have an element for each transaction.
+// submission is the state of one call of Submit or Commit. Its slices have an element for each transaction.
 type submission struct {
 	tour     *tour
 	txs      []*block.Tx
@@ -114,11 +112,11 @@ func (s *submission) request(ctx context.Context, txs []*block.Tx) reply {
 	if len(txs) == 1 && txs[0].Kind == block.KindPayload { // a change of the rules is exempt from admission only if it is alone
 		return p.sharing[at].submit(ctx, s.wait, txs[0])
 	}
-	return p.request(ctx, at, s.wait, txs)
+	return p.request(ctx, at, apicall.Wait{Time: s.wait}, txs)
 }
 
 // request makes one request to the peer with an index.
-func (p *Peers) request(ctx context.Context, at int, wait time.Duration, txs []*block.Tx) reply {
+func (p *Peers) request(ctx context.Context, at int, wait apicall.Wait, txs []*block.Tx) reply {
 	ctx, attempts := apiconn.Track(p.checking(ctx, at, 0))
 	verdicts, err := p.submitTo(ctx, at, wait, txs)
 	return reply{verdicts: verdicts, err: err, inDoubt: attempts.Abandoned() || err != nil && MayHaveArrived(err)}
@@ -126,8 +124,8 @@ func (p *Peers) request(ctx context.Context, at int, wait time.Duration, txs []*
 
 // submitTo submits transactions to the peer with an index. A node of release 0.4.0 names no network in its answers, and calls the
 // transactions of other networks expired. So that verdict counts only if the peer's status still shows the right network.
-func (p *Peers) submitTo(ctx context.Context, at int, wait time.Duration, txs []*block.Tx) ([]*apipb.TxVerdict, error) {
-	verdicts, err := p.nodes[at].Submit(ctx, wait, txs)
+func (p *Peers) submitTo(ctx context.Context, at int, wait apicall.Wait, txs []*block.Tx) ([]*apipb.TxVerdict, error) {
+	verdicts, err := p.nodes[at].SubmitWith(ctx, wait, txs)
 	if !p.alone && slices.ContainsFunc(verdicts, func(v *apipb.TxVerdict) bool { return v.Code == string(refusal.Expired) }) {
 		if _, err := p.status(ctx, at); errors.Is(err, errOtherNetwork) {
 			return nil, err

@@ -90,6 +90,8 @@ type tour struct {
 	peers   *Peers
 	at      int           // index of the peer in use; -1 before the first request
 	timeout time.Duration // see answerTimeout
+	// isCommit means that the successes of the client's other calls renew the patience with an overloaded peer.
+	isCommit bool
 
 	// Since the last progress:
 	errs     []error // by peer: its last failure
@@ -179,13 +181,21 @@ func (t *tour) fail(ctx context.Context, err error) error {
 		}
 		return context.Cause(ctx)
 	}
-	t.peers.mu.Lock()
-	t.peers.checked[t.at] = false // another node may return at its address
-	t.peers.mu.Unlock()
+
+	isOverloaded := t.isCommit && (retryAfter(err) > 0 || errors.Is(err, errNotExecuted))
+	if !isOverloaded {
+		t.peers.mu.Lock()
+		t.peers.checked[t.at] = false // another node may return at its address
+		t.peers.mu.Unlock()
+	}
 	t.errs[t.at], t.tried[t.at] = err, true
 	if t.since.IsZero() {
 		t.since = time.Now()
 	}
+	if isOverloaded {
+		t.since = t.peers.window.renew(t.since)
+	}
+
 	if !slices.Contains(t.errs, nil) && time.Since(t.since) >= t.peers.patience {
 		return t.failure()
 	}

@@ -66,11 +66,14 @@ than 0, the exit code is 5. Such a transaction is committed, and is not written 
 If --api has several addresses, separated by commas, the command sends the same bytes to the
 next node if one fails, is busy or does not get them committed.
 
-If the node's pool is full, the command waits and retries. It exits when the node has
-accepted or refused every transaction; with --wait, when every transaction is in a block.
+If the node is busy or its pool is full, the command waits and retries. If the node takes
+nothing for --timeout, the command sends no later line, names the line at which to continue,
+and exits with 5. Otherwise it exits when the node has accepted or refused every
+transaction; with --wait, when every transaction is in a block.
+
 It lists refused and expired transactions with their line numbers, and the exit code is
 then 5. With --rejects it writes these lines to a file, from which they can be submitted
-again. If the node stops answering, this file also has the lines that were not sent. It
+again. If the command ends early, this file also has the lines that were not sent. It
 omits lines that may still be committed: those that were sent and not answered, those that
 the node has dropped, and those for which --wait has ended early. These are appended to
 FILE.unknown, each after its ID and its expiry height. A killed command changes neither
@@ -123,6 +126,7 @@ type submitResult struct {
 	Txs        []submittedTx     `json:"txs,omitzero"`
 	Note       string            `json:"note,omitempty"` // the reason if the network orders no transactions at present
 	signed     []failover.Signed // for each in Txs; empty if neither --wait nor a missing answer needs it
+	gaveUp     string            // says where to continue, if the retries have ended at --timeout
 }
 
 // statusUnanswered is the status of a transaction that was sent without an answer.
@@ -182,7 +186,7 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 	}
 	err = in.each("sent", func(lines []traffic.Line) error {
 		res, err := s.deliver(cmd, peers, key, lines)
-		return errors.Join(markOutage(peers, err), tally.add(res, lines))
+		return res.withGivingUp(errors.Join(markOutage(peers, err), tally.add(res, lines)))
 	})
 	rest, err := in.rest(s.rejects, err)
 	return tally.finish(s.rejects, rest, err)
@@ -258,8 +262,8 @@ const submitBatch = 1000
 // command reports what delays the block, and continues to wait.
 const submitWait = time.Second
 
-// submit signs and submits a transaction for each line. If it returns an error, the result has only the transactions
-// that may have reached the node, in the order of their lines.
+// submit signs and submits a transaction for each line. If it gives up or returns an error, the result has only the
+// transactions that may have reached the node, in the order of their lines.
 func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.Key, lines []traffic.Line) (*submitResult, error) {
 	bar := cli.NewProgress("submitting")
 	defer bar.End()
@@ -269,6 +273,7 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 		wait = max(0, min(submitWait, *s.timeout))
 	}
 	for batch := range slices.Chunk(lines, submitBatch) {
+		rest := lines[len(res.Txs):]
 		status, err := peers.Status(ctx) // for each batch, since the expiry depends on the current height
 		if err != nil {
 			return res, res.incomplete(lines, err)
@@ -303,6 +308,10 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 		}
 		if err != nil {
 			return res, res.incomplete(lines, err)
+		}
+		if slices.ContainsFunc(verdicts, isGivenUp) {
+			res.gaveUp = s.giveUp(rest[resumeIndex(verdicts):])
+			return res, nil
 		}
 		bar.Update(len(res.Txs), len(lines), "")
 	}

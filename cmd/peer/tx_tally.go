@@ -72,27 +72,34 @@ func (t *submitTally) finish(rejects *submit.Rejects, rest []traffic.Line, cause
 	t.unsent = slices.Concat(t.unsent, rest)
 	err := rejects.Write(slices.Concat(t.rejected, t.unsent), t.doubts)
 	err = errors.Join(cause, err, t.printTxs(), t.printTotal())
+
+	var unsent error
 	if len(t.unsent) > 0 && t.unsent[0].Number > 0 {
-		err = errors.Join(err, fmt.Errorf("not sent%s", rejects.Describe(t.unsent)))
+		unsent = fmt.Errorf("not sent%s", rejects.Describe(t.unsent))
 	}
-	inDoubt := rejects.InDoubt(t.doubts)
+	left := errors.Join(t.describeRejected(rejects), unsent, rejects.InDoubt(t.doubts))
 
 	switch {
 	case err != nil:
-		return errors.Join(err, inDoubt)
-	case len(t.rejected) > 0:
-		reason := "refused"
-		if t.total.Expired > 0 {
-			reason = "refused or have expired"
-		}
-		err = fmt.Errorf("%d of %d transactions were %s%s", len(t.rejected), t.printed, reason, rejects.Describe(t.rejected))
-		return cli.Refused(errors.Join(err, inDoubt))
-	case inDoubt != nil:
-		return cli.Refused(inDoubt)
+		return errors.Join(err, left)
+	case left != nil:
+		return cli.Refused(left)
 	case t.failedInApp > 0:
 		return errkind.Refusedf("%d of %d transactions are committed, and have failed in the application", t.failedInApp, t.printed)
 	}
 	return nil
+}
+
+// describeRejected returns an error that names the refused and expired lines, or nil if there are none.
+func (t *submitTally) describeRejected(rejects *submit.Rejects) error {
+	if len(t.rejected) == 0 {
+		return nil
+	}
+	reason := "refused"
+	if t.total.Expired > 0 {
+		reason = "refused or have expired"
+	}
+	return fmt.Errorf("%d of %d transactions were %s%s", len(t.rejected), t.printed, reason, rejects.Describe(t.rejected))
 }
 
 // txsOpening begins the JSON output.

@@ -1,4 +1,4 @@
-// Commits signed transactions, and decides what the program is told about each. Only grapevine.js uses this module.
+// Commits signed transactions, and decides what the program is told about each. Programs do not import this module.
 
 /** @import { Peer, Tour } from "./peers.js" */
 /** @import { Json, Receipt, Result } from "./types.js" */
@@ -6,6 +6,7 @@
 import { answerTimeout, PeerError, sleep, turn } from "./peers.js";
 
 const peersOwn = ["halted", "not_admitted", "undetermined"]; // refusals that another peer may not share
+const overloads = ["busy", "pool_full", "sender_full"]; // refusals that the commits of other transactions cure
 const maxRequest = 4 << 20; // bytes above which a peer gives no verdict on a transaction, but refuses the request; no network allows as much
 const verdictsShape = { verdicts: [{ id: "", status: "", code: "", height: 0 }] };
 
@@ -105,7 +106,7 @@ export class Commit {
    * Notes a verdict. Returns the peer's failure, unless the commit has ended or the transaction is pending.
    * @param {Json} verdict @param {Tour} tour @returns {PeerError | undefined}
    */
-  record(verdict, { peer, peers }) {
+  record(verdict, { peer, peers, slot }) {
     if (verdict.status === "refused") return this.#refused(verdict, peer);
     if (this.#receipt && !verdict.height) return new PeerError(`${peer.address} does not have the block yet`);
     if (verdict.status !== "committed" || !verdict.height) return undefined;
@@ -113,7 +114,11 @@ export class Commit {
     this.#receipt = { id: verdict.id, height: verdict.height, index: verdict.index, result: resultOf(verdict) };
     peers.reached(verdict.height);
     this.isOpen = peers.hasApp && !this.#receipt.result;
-    return this.isOpen ? new PeerError(`${peer.address} does not have the result`, { final: verdict.execution !== "pending" }) : undefined;
+    const executing = verdict.execution === "pending";
+    if (this.isOpen) return new PeerError(`${peer.address} does not have the result`, { final: !executing, executing });
+
+    if (slot) peers.window.progress(slot);
+    return undefined;
   }
 
   /** @param {Json} verdict @param {Peer} peer */
@@ -122,16 +127,19 @@ export class Commit {
     const isCertain = !verdict.retry && this.doubts === 0 && !peersOwn.includes(verdict.code);
     if (verdict.code === "expired" && !this.#receipt) this.fail(new Expired(`the transaction has expired: ${verdict.reason}`));
     else if (isCertain) this.fail(this.#refusal);
-    return this.isOpen ? new PeerError(`${peer.address}: ${verdict.reason}`, { final: !verdict.retry }) : undefined;
+
+    const overloaded = overloads.includes(verdict.code);
+    return this.isOpen ? new PeerError(`${peer.address}: ${verdict.reason}`, { final: !verdict.retry, overloaded }) : undefined;
   }
 }
 
 /**
  * Makes one request, and returns a verdict for each commit.
  * @param {Peer} peer @param {Commit[]} commits @param {AbortSignal} [signal]
+ * @param {boolean} [promptRefusals] The peer does not wait for commits if it refuses any transaction.
  */
-export async function sendCommits(peer, commits, signal) {
-  const body = { txs: commits.map((commit) => toBase64(commit.tx)), wait: turn * 1e6 };
+export async function sendCommits(peer, commits, signal, promptRefusals) {
+  const body = { txs: commits.map((commit) => toBase64(commit.tx)), wait: turn * 1e6, prompt_refusals: promptRefusals || undefined };
   /** @type {Json[]} */
   let verdicts;
   for (const commit of commits) commit.doubts++;

@@ -26,6 +26,10 @@ for (const name of ["ask", "lines"]) {
   };
 }
 
+let skipped = 0; // ms
+const now = performance.now.bind(performance);
+performance.now = () => now() + skipped;
+
 /** Makes a call with a buffer, which the program overwrites at once. @param {Buffer} buffer @param {(bytes: Buffer) => Promise<Receipt>} call */
 function reusing(buffer, call) {
   const receipt = call(buffer);
@@ -49,6 +53,7 @@ const calls = {
     clients.set(client, new grapevine.Client(peers, { ...others, key: await grapevine.importKey(read(key)), ca: cas, patience: patience && 1000 * patience }));
   },
   cancel: async ({ client }) => controllers.get(client).abort(new grapevine.Expired("the transaction has expired")),
+  skip: async ({ seconds }) => void (skipped += 1000 * seconds),
   height: async (_, client, options) => ({ height: await client.height(options) }),
   get: async ({ path }, client, options) => ({ value: JSON.stringify(await client.get(path, options)) }),
   sign: async ({ payload }, client, options) => ({ tx: base64(await client.sign(payload, options)) }),

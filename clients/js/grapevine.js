@@ -8,6 +8,7 @@
 import { Commit, commitInOrder, fromBase64, fromHex, Incomplete, own, resultOf, sendCommits, toBase64, toHex } from "./commit.js";
 import { answerTimeout, checkTrust, heartbeatTimeout, OtherChain, Peer, PeerError, Peers, Tour, turn } from "./peers.js";
 import { SharedStatus, Sharing } from "./sharing.js";
+import { Slot } from "./window.js";
 
 export { Expired, Incomplete, NoResult, Refused, Unknown } from "./commit.js";
 export { OtherChain, Pruned } from "./peers.js";
@@ -44,8 +45,10 @@ export class Client {
   #peers;
   #key;
   #status;
-  /** @type {Sharing<Commit>[]} In the order of the peers. */
+  /** @type {Sharing[]} In the order of the peers. */
   #sharing;
+  /** @type {Map<string, Slot>} Those that submit hands to commit, which a subclass may wrap. By signature. */
+  #slots = new Map();
 
   /** @param {string[]} peers @param {Options} [options] */
   constructor(peers, options = {}) {
@@ -54,7 +57,7 @@ export class Client {
     this.#peers = new Peers(peers.map((address) => new Peer(address, options)), options);
     this.#key = options.key;
     this.#status = new SharedStatus(this.#peers);
-    this.#sharing = this.#peers.all.map((peer) => new Sharing((commits, signal) => sendCommits(peer, commits, signal)));
+    this.#sharing = this.#peers.all.map((peer) => new Sharing(peer));
   }
 
   /** @param {Abortable} [options] */
@@ -98,14 +101,47 @@ export class Client {
   }
 
   /** @param {Bytes} payload @param {Abortable} [options] */
-  async submit(payload, options) {
-    return this.commit(await this.sign(payload, options), options);
+  async submit(payload, options = {}) {
+    const bytes = bytesOf(payload);
+    const copy = typeof payload === "string" ? payload : bytes;
+    return this.#inWindow([txOverhead + bytes.length], options.signal, async (slot) => {
+      const tx = await this.sign(copy, options); // only now, so that the wait costs no lifetime
+      const signature = signatureOf(tx);
+      this.#slots.set(signature, slot);
+      try {
+        return await this.commit(tx, options);
+      } finally {
+        this.#slots.delete(signature);
+      }
+    });
   }
 
   /** @param {Uint8Array} signed @param {Abortable} [options] */
   async commit(signed, { signal } = {}) {
-    const commit = await Commit.of(new Uint8Array(signed)); // a copy, as in bytesOf
-    await commitInOrder(new Tour(this.#peers, signal), [commit], async (peer) => {
+    const tx = new Uint8Array(signed); // a copy, as in bytesOf
+    const held = this.#slots.get(signatureOf(tx));
+    if (held) return this.#commit(tx, held, signal);
+    return this.#inWindow([tx.length], signal, (slot) => this.#commit(tx, slot, signal));
+  }
+
+  /**
+   * Makes a call once the client has room for transactions of some sizes.
+   * @template T @param {number[]} sizes @param {AbortSignal | undefined} signal @param {(slot: Slot) => Promise<T>} call
+   */
+  async #inWindow(sizes, signal, call) {
+    const slot = new Slot(sizes);
+    await this.#peers.window.enter(slot, signal).catch((error) => Promise.reject(own(error, signal)));
+    try {
+      return await call(slot);
+    } finally {
+      this.#peers.window.leave(slot);
+    }
+  }
+
+  /** @param {Uint8Array<ArrayBuffer>} tx @param {Slot} slot @param {AbortSignal} [signal] */
+  async #commit(tx, slot, signal) {
+    const commit = await Commit.of(tx);
+    await commitInOrder(new Tour(this.#peers, signal, slot), [commit], async (peer) => {
       const sharing = this.#sharing[this.#peers.all.indexOf(peer)];
       return [await sharing.submit(commit, signal)];
     });
@@ -120,7 +156,8 @@ export class Client {
     /** @type {(Receipt | Error)[]} */
     const outcomes = [];
     for (const group of groupsOf(copies)) {
-      const latest = await this.#submitGroup(group, signal).catch((error) => [errorOf(error)]);
+      const sizes = group.map((payload) => txOverhead + payload.length);
+      const latest = await this.#inWindow(sizes, signal, (slot) => this.#submitGroup(group, slot, signal)).catch((error) => [errorOf(error)]);
       outcomes.push(...latest);
       if (latest.some((outcome) => outcome instanceof Error)) {
         const notSent = new Error("the payload was not sent, since an earlier one has failed");
@@ -130,11 +167,11 @@ export class Client {
     return /** @type {Receipt[]} */ (outcomes);
   }
 
-  /** It throws an error only before it has sent anything. @param {Uint8Array[]} payloads @param {AbortSignal} [signal] */
-  async #submitGroup(payloads, signal) {
+  /** It throws an error only before it has sent anything. @param {Uint8Array[]} payloads @param {Slot} slot @param {AbortSignal} [signal] */
+  async #submitGroup(payloads, slot, signal) {
     const txs = await this.#signAll(payloads, signal);
     const commits = await Promise.all(txs.map(Commit.of));
-    await commitInOrder(new Tour(this.#peers, signal), commits, (peer, open) => sendCommits(peer, open, signal));
+    await commitInOrder(new Tour(this.#peers, signal, slot), commits, (peer, open) => sendCommits(peer, open, signal));
 
     return commits.map((commit) => {
       try {
@@ -232,6 +269,11 @@ export class Client {
       await tour.status();
     }
   }
+}
+
+/** Returns enough of a signature to tell transactions apart. @param {Uint8Array} tx */
+function signatureOf(tx) {
+  return tx.subarray(-16).join();
 }
 
 /** Divides payloads into groups. @param {Uint8Array[]} payloads */

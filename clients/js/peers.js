@@ -1,6 +1,9 @@
 // The peers of a client: requests, and failover between them. Programs do not import this module.
 
 /** @import { Abortable, Json, Options } from "./types.js" */
+/** @import { Slot } from "./window.js" */
+
+import { Window } from "./window.js";
 
 export const turn = 3000; // ms for which a peer may make no progress before another one is tried
 export const answerTimeout = 5000; // ms of silence, beyond what a request asks the peer to wait
@@ -43,8 +46,9 @@ export class Tour {
   since = Infinity;
   pause = 25;
 
-  /** @param {Peers} peers @param {AbortSignal} [signal] */
-  constructor(peers, signal) {
+  /** @param {Peers} peers @param {AbortSignal} [signal] @param {Slot} [slot] That of a call which commits transactions. */
+  constructor(peers, signal, slot) {
+    this.slot = slot;
     this.peers = peers;
     this.peer = peers.current;
     this.signal = signal;
@@ -85,23 +89,46 @@ export class Tour {
    * @param {PeerError} error
    */
   async fail(error) {
-    this.peer.checked = false;
+    const awaitsCapacity = Boolean(this.slot) && (error.overloaded || error.executing || error.pause > 0);
+    if (!awaitsCapacity) this.peer.checked = false;
     this.errors.set(this.peer, error);
     this.tried.add(this.peer);
     this.since = Math.min(this.since, performance.now());
+    if (awaitsCapacity) this.#renewPatience();
+
     const errors = [...this.errors.values()], pauses = errors.filter((e) => !e.final).map((e) => e.pause);
     const patience = this.since + this.peers.patience - performance.now();
-    if (errors.length === this.peers.all.length && (pauses.length === 0 || patience <= 0)) {
-      const message = errors.map((e) => e.message).join("\n");
-      if (errors.every((e) => e.message.includes("has another chain"))) throw new OtherChain(message);
-      throw errors.every((e) => e.message.includes("no longer held")) ? new Pruned(message) : new Error(message);
-    }
+    if (errors.length === this.peers.all.length && (pauses.length === 0 || patience <= 0)) throw this.#failure();
+
     if (this.tried.size === this.peers.all.length) {
       this.tried = new Set(this.peers.all.filter((peer) => this.errors.get(peer)?.final));
       this.pause = Math.min(2 * this.pause, 1000);
-      await sleep(Math.min(Math.max(this.pause, Math.min(...pauses)), patience), this.signal);
+      const pauseEnds = performance.now() + Math.min(Math.max(this.pause, Math.min(...pauses)), patience);
+      if (this.slot && errors.some((e) => e.overloaded)) await this.#backOff(this.slot);
+      await sleep(Math.max(pauseEnds - performance.now(), 0), this.signal);
     }
     this.rotate();
+  }
+
+  /** A peer that is overloaded is healthy while the client's other calls succeed. */
+  #renewPatience() {
+    this.since = Math.max(this.since, this.peers.window.progressAt);
+  }
+
+  /** @param {Slot} slot */
+  async #backOff(slot) {
+    const hasRoom = await this.peers.window.backOff(slot, this.since, this.signal);
+    this.signal?.throwIfAborted();
+    if (!hasRoom) throw this.#failure();
+    this.#renewPatience();
+  }
+
+  /** Returns the error of an operation at which every peer has failed. */
+  #failure() {
+    const errors = [...this.errors.values()];
+    const message = errors.map((e) => e.message).join("\n");
+    if (errors.every((e) => e.message.includes("has another chain"))) return new OtherChain(message);
+    return errors.every((e) => e.message.includes("no longer held")) ? new Pruned(message) : new Error(message);
   }
 
   rotate() {
@@ -135,6 +162,7 @@ export class Peers {
     this.chosen = all.length === 1;
     this.network = network;
     this.patience = patience;
+    this.window = new Window(patience);
   }
 
   /**
@@ -146,6 +174,7 @@ export class Peers {
     peer.network = network;
     peer.checked = status.genesis_id === network;
     if (!peer.checked) throw peer.inOtherNetwork(`the network ${status.chain_id}`, status.genesis_id);
+    peer.hasPromptRefusals = Boolean(status.prompt_refusals);
     this.hasApp ||= Boolean(status.app);
     this.height = Math.max(this.height, status.height);
     return status;
@@ -187,12 +216,14 @@ export class Peers {
 /** The failure of one peer. */
 export class PeerError extends Error {
   /** @param {string} message */
-  constructor(message, { final = false, aborted = false, noEffect = false, silent = false, pause = 0 } = {}) {
+  constructor(message, { final = false, aborted = false, noEffect = false, silent = false, overloaded = false, executing = false, pause = 0 } = {}) {
     super(message);
     this.final = final; // a retry will not cure it
     this.aborted = aborted; // a query has failed in its replica, and would harm the others too
     this.noEffect = noEffect; // it is proven: the request had no connection, or a peer itself has refused it
     this.silent = silent; // it has sent nothing for too long
+    this.overloaded = overloaded; // it has refused a transaction for lack of capacity
+    this.executing = executing; // its application has not reached a committed transaction yet
     this.pause = pause; // ms that it has asked for
   }
 }
@@ -299,6 +330,8 @@ export class Peer {
   checked = false;
   /** The client's, once this peer has been compared with it. */
   network = "";
+  /** It knows the field prompt_refusals. Releases up to 0.7.0 refuse a request that has it. */
+  hasPromptRefusals = false;
   #queue = new Queue();
   /** @type {Record<string, string>} */
   #headers = {};

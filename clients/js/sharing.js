@@ -1,8 +1,10 @@
 // Puts concurrent submissions to one peer into common requests, which cost the network far less. Only grapevine.js uses this module.
 
-/** @import { Peers } from "./peers.js" */
+/** @import { Commit } from "./commit.js" */
+/** @import { Peer, Peers } from "./peers.js" */
 /** @import { Json } from "./types.js" */
 
+import { sendCommits } from "./commit.js";
 import { PeerError, Tour, untilAborted } from "./peers.js";
 
 // A request gathers transactions for so many ms for each request that is still unanswered. So a lone submission leaves at once, and few
@@ -15,25 +17,28 @@ const statusWait = 1000; // ms for which calls wait for the status that another 
 
 /**
  * A request for several calls. It ends when the last of them has left.
- * @template Call
- * @typedef {{calls: Set<Call>, bytes: number, controller: AbortController, verdicts: Promise<Map<Call, Json>>}} SharedRequest
+ * @typedef {{calls: Set<Commit>, bytes: number, controller: AbortController, answer: Promise<Answer>}} SharedRequest
  */
 
-/** @template {{tx: Uint8Array, id: string}} Call */
+/**
+ * The verdicts of a request. If the peer has not waited because of a refusal, the calls that it has not refused get theirs in rest.
+ * @typedef {{verdicts: Map<Commit, Json>, rest?: Promise<Map<Commit, Json>>}} Answer
+ */
+
 export class Sharing {
-  #send;
+  #peer;
   #running = 0;
-  /** @type {SharedRequest<Call> | undefined} */
+  /** @type {SharedRequest | undefined} */
   #gathering;
 
-  /** @param {(calls: Call[], signal?: AbortSignal) => Promise<Json[]>} send Makes one request, and returns a verdict for each call. */
-  constructor(send) {
-    this.#send = send;
+  /** @param {Peer} peer */
+  constructor(peer) {
+    this.#peer = peer;
   }
 
   /**
    * Returns the peer's verdict on a call's transaction.
-   * @param {Call} call @param {AbortSignal} [signal] @returns {Promise<Json>}
+   * @param {Commit} call @param {AbortSignal} [signal] @returns {Promise<Json>}
    */
   async submit(call, signal) {
     const isLone = this.#running === 0 && !this.#gathering;
@@ -46,11 +51,11 @@ export class Sharing {
         if (!mayPassAlone) throw error;
       }
     }
-    const [verdict] = await this.#counted([call], signal);
-    return verdict;
+    const verdicts = await this.#send([call], signal);
+    return /** @type {Json} */ (verdicts.get(call));
   }
 
-  /** @param {Call} call @param {AbortSignal} [signal] */
+  /** @param {Commit} call @param {AbortSignal} [signal] */
   async #share(call, signal) {
     if (!this.#gathering || !this.#mayJoin(this.#gathering, call)) this.#gathering = this.#newRequest();
     const request = this.#gathering;
@@ -58,8 +63,12 @@ export class Sharing {
     request.bytes += call.tx.length;
 
     try {
-      const verdicts = await (signal ? untilAborted(request.verdicts, signal) : request.verdicts);
-      return /** @type {Json} */ (verdicts.get(call));
+      const { verdicts, rest } = await (signal ? untilAborted(request.answer, signal) : request.answer);
+      const first = /** @type {Json} */ (verdicts.get(call));
+      if (!rest || isRefusal(first)) return first;
+
+      const later = await (signal ? untilAborted(rest, signal) : rest);
+      return /** @type {Json} */ (later.get(call));
     } finally {
       request.calls.delete(call);
       const isAbandoned = request.calls.size === 0 && request !== this.#gathering;
@@ -67,7 +76,7 @@ export class Sharing {
     }
   }
 
-  /** @param {SharedRequest<Call>} request @param {Call} call */
+  /** @param {SharedRequest} request @param {Commit} call */
   #mayJoin(request, call) {
     // A peer of 0.6.0 may refuse the second copy in a request, and commit the first.
     const isRepeated = [...request.calls].some((other) => other.id === call.id);
@@ -77,29 +86,41 @@ export class Sharing {
   #newRequest() {
     const pause = Math.min(Math.max(this.#running, 1) * gatherStep, maxGather);
     const gathered = new Promise((resolve) => setTimeout(resolve, pause));
-    /** @type {SharedRequest<Call>} */
-    const request = { calls: new Set(), bytes: 0, controller: new AbortController(), verdicts: gathered.then(() => this.#run(request)) };
+    /** @type {SharedRequest} */
+    const request = { calls: new Set(), bytes: 0, controller: new AbortController(), answer: gathered.then(() => this.#run(request)) };
     return request;
   }
 
-  /** @param {SharedRequest<Call>} request */
+  /** @param {SharedRequest} request @returns {Promise<Answer>} */
   async #run(request) {
     if (this.#gathering === request) this.#gathering = undefined;
     const calls = [...request.calls];
-    const verdicts = calls.length > 0 ? await this.#counted(calls, request.controller.signal) : [];
-    return new Map(calls.map((call, i) => [call, verdicts[i]]));
+    const { signal } = request.controller;
+    const promptRefusals = calls.length > 1 && this.#peer.hasPromptRefusals;
+    const verdicts = await this.#send(calls, signal, promptRefusals);
+    const hasWaited = !promptRefusals || ![...verdicts.values()].some(isRefusal);
+    if (hasWaited) return { verdicts };
+
+    // No new call joins the others, so no further refusal can end their wait.
+    const taken = [...request.calls].filter((call) => !isRefusal(verdicts.get(call)));
+    const rest = this.#send(taken, signal);
+    rest.catch(() => {}); // all of its calls may leave before they await it
+    return { verdicts, rest };
   }
 
-  /** @param {Call[]} calls @param {AbortSignal} [signal] */
-  async #counted(calls, signal) {
+  /** @param {Commit[]} calls @param {AbortSignal} [signal] @param {boolean} [promptRefusals] */
+  async #send(calls, signal, promptRefusals) {
     this.#running++;
     try {
-      return await this.#send(calls, signal);
+      const verdicts = calls.length > 0 ? await sendCommits(this.#peer, calls, signal, promptRefusals) : [];
+      return new Map(calls.map((call, i) => [call, verdicts[i]]));
     } finally {
       this.#running--;
     }
   }
 }
+
+const isRefusal = (/** @type {Json | undefined} */ verdict) => verdict?.status === "refused";
 
 /** Gets one status for all the calls that sign at the same time. */
 export class SharedStatus {

@@ -37,7 +37,10 @@ export interface Options {
   token?: string | Record<string, string>;
   /** In Node.js: the certificates to trust instead of the system's, as PEM text, for all peers or for each address. */
   ca?: string | Record<string, string>;
-  /** For how many milliseconds a call or a stream continues while no peer answers, or all are busy: 60,000. */
+  /**
+   * For how many milliseconds a call or a stream continues while no peer answers, or all are busy: 60,000. With busy peers it counts
+   * from the last success of any submission of this client.
+   */
   patience?: number;
   /** Allows a token without TLS to a host that is not loopback. */
   allowCleartext?: boolean;

@@ -4,12 +4,16 @@ Requests and replies are lines of JSON, whose fields its driver_test.go describe
 """
 
 import base64
+import contextlib
+import ctypes
 import json
 import logging
 import os
 import pickle
+import signal
 import sys
 import threading
+import time
 import traceback
 from collections.abc import Generator
 from datetime import datetime
@@ -22,6 +26,7 @@ Json = dict[str, Any]
 clients: dict[str, grapevine.Client] = {}
 streams: dict[str, Generator[Any, None, None]] = {}
 output = threading.Lock()
+list_threads: dict[str, int] = {}  # by client: the thread of its last submit_all
 
 
 def receipt_of(r: grapevine.Receipt) -> Json:
@@ -54,9 +59,45 @@ def read(client: grapevine.Client, r: Json) -> Json:
 def submit_all(client: grapevine.Client, payloads: list[str], timeout: float | None) -> Json:
     try:
         outcomes = client.submit_all(payloads, timeout=timeout)
-    except grapevine.Incomplete as error:
+    except (grapevine.Incomplete, KeyboardInterrupt) as error:
         outcomes = error.outcomes
     return {"each": [failure_of(o) if isinstance(o, Exception) else {"outcome": "ok", **receipt_of(o)} for o in outcomes]}
+
+
+def skip(seconds: float) -> None:
+    clock = time.monotonic
+    time.monotonic = lambda: clock() + seconds
+
+
+def in_child(client: Any, r: Json) -> Json:
+    """Submits in a child that is forked at the worst moment: while another thread holds all that a call can hold."""
+    peers = client._peers
+    locks = [peers.lock, peers.window._lock, peers.current.queue.changed, client._status._lock, client._sharing[peers.current]._lock]
+    held, forked = threading.Event(), threading.Event()
+
+    def hold() -> None:
+        with contextlib.ExitStack() as stack:
+            for lock in locks:
+                stack.enter_context(lock)
+            held.set()
+            forked.wait()
+
+    threading.Thread(target=hold).start()
+    held.wait()
+    reader, writer = os.pipe()
+    child = os.fork()
+    if child == 0:
+        try:
+            signal.alarm(int(r["seconds"]))  # it ends a child that hangs
+            os.write(writer, json.dumps(outcome({**r, "call": "submit"})).encode())
+        finally:
+            os._exit(0)
+
+    forked.set()
+    os.close(writer)
+    os.waitpid(child, 0)
+    with open(reader) as pipe:
+        return json.loads(pipe.read() or '{"outcome": "no end"}')
 
 
 def call(r: Json) -> Json:
@@ -78,7 +119,14 @@ def call(r: Json) -> Json:
             return receipt_of(clients[name].submit(payload, timeout=timeout))
         case "commit":
             return receipt_of(clients[name].commit(base64.b64decode(r["tx"]), timeout=timeout))
+        case "skip":
+            skip(r["seconds"])
+        case "fork":
+            return in_child(clients[name], r)
+        case "cancel":  # as Ctrl-C does in the main thread
+            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(list_threads[name]), ctypes.py_object(KeyboardInterrupt))
         case "submit-all":
+            list_threads[name] = threading.get_ident()
             return submit_all(clients[name], r["payloads"], timeout)
         case "query":
             answer = clients[name].query(r["path"], payload, timeout=timeout)

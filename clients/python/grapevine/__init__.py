@@ -7,6 +7,7 @@ which the chain commits at most once. Peers need release 0.4.0 or later.
 from __future__ import annotations
 
 import base64
+import contextlib
 import copy
 import logging
 import math
@@ -17,6 +18,7 @@ import ssl
 import struct
 import time
 import urllib.parse
+import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -25,8 +27,24 @@ from pathlib import Path
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from ._peers import ANSWER_TIMEOUT, HEARTBEAT_TIMEOUT, TURN, Error, Json, OtherChain, Peer, PeerError, Peers, Pruned, Silence, Tour
+from ._peers import (
+    ANSWER_TIMEOUT,
+    HEARTBEAT_TIMEOUT,
+    TURN,
+    Error,
+    Executing,
+    Json,
+    OtherChain,
+    Overloaded,
+    Peer,
+    PeerError,
+    Peers,
+    Pruned,
+    Silence,
+    Tour,
+)
 from ._sharing import SharedStatus, Sharing, Submission, send
+from ._window import Slot
 
 __all__ = [
     "Answer", "Batch", "Block", "Client", "Cursor", "Entry", "Error", "Expired", "Incomplete", "NoResult", "OtherChain", "Pruned",
@@ -34,11 +52,13 @@ __all__ = [
 ]  # fmt: skip
 
 _PEERS_OWN = ("halted", "not_admitted", "undetermined")  # refusals that another peer may not share
+_OVERLOADS = ("busy", "pool_full", "sender_full")  # refusals that the commits of other transactions cure
 _MAX_REQUEST = 4 << 20  # bytes above which a peer gives no verdict on a transaction, but refuses the request; no network allows as much
 # The limits of a group, which is what submit_all sends in one request. A larger transaction is a group of its own.
 _GROUP_TXS = 1000
 _GROUP_BYTES = 512 << 10
 _TX_OVERHEAD = 118  # bytes beside the payload
+_NOT_SENT = "the payload was not sent, since an earlier one has failed"
 _CHECKPOINT = re.compile(r"([0-9]+)(?:\.([0-9]+))?(?:@([0-9a-f]{16})(?::([0-9a-f]{64}))?)?")  # HEIGHT.INDEX@NETWORK:BLOCK
 
 # The fields of answers without which they count as damaged.
@@ -181,14 +201,15 @@ def _trusting(ca_file: str | os.PathLike[str]) -> ssl.SSLContext:
 
 
 class Client:
-    """A client of a network. Threads may share it.
+    """A client of a network. Threads may share it, and a forked process may go on using it.
 
     peers: the addresses of the peers' APIs, host:port or URLs, in the order of preference.
     key: signs transactions.
     network: the ID of the genesis. By default that of the peers, which must agree.
     token: a bearer token for all peers, or one for each address.
     ca_file: a PEM file with the certificates to trust instead of the system's, for all peers, or one for each address.
-    patience: for how many seconds a call or a stream continues while no peer answers, or all are busy.
+    patience: for how many seconds a call or a stream continues while no peer answers, or all are busy. With busy peers it counts from
+        the last success of any submission of this client.
     allow_cleartext: allows a token without TLS to a host that is not loopback.
 
     The timeout of a call is in seconds. It covers all but the resolution of host names.
@@ -225,6 +246,11 @@ class Client:
                 )
         self._peers = Peers([Peer(a, tokens.get(a), tls.get(a), allow_cleartext) for a in peers], network, patience)
         self._key = key
+        self._begin_sharing()
+        _clients[id(self)] = self
+
+    def _begin_sharing(self) -> None:
+        self._slots: dict[bytes, Slot] = {}  # those that submit hands to commit, which a subclass may wrap
         self._status = SharedStatus(self._peers)
         self._sharing = {peer: Sharing(peer) for peer in self._peers.all}
 
@@ -257,16 +283,43 @@ class Client:
 
     def submit(self, payload: bytes | str, *, timeout: float | None = None) -> Receipt:
         """Signs a payload and commits it. Text is encoded as UTF-8. Concurrent calls share requests, and have no order."""
-        start = time.monotonic()
-        tx = self.sign(payload, timeout=timeout)
-        return self.commit(tx, timeout=None if timeout is None else start + timeout - time.monotonic())
+        size = _TX_OVERHEAD + len(_encoded(payload))
+        deadline = _deadline(timeout)
+        with self._slot([size], deadline) as slot:  # first, so that the wait costs no lifetime
+            tx = self.sign(payload, timeout=_timeout(deadline))
+            try:
+                self._slots[tx] = slot
+                return self.commit(tx, timeout=_timeout(deadline))
+            finally:
+                self._slots.pop(tx, None)
 
     def commit(self, tx: bytes, *, timeout: float | None = None) -> Receipt:
         """Submits a signed transaction, and waits until it is committed and executed, or has expired.
 
         It may be called any number of times, by any client. A refusal says nothing about earlier calls.
         """
-        tour, commit = Tour(self._peers, timeout), _Commit(tx)
+        deadline = _deadline(timeout)
+        held = self._slots.get(bytes(tx))
+        if held:
+            return self._commit(tx, held, deadline)
+        with self._slot([len(tx)], deadline) as slot:
+            return self._commit(tx, slot, deadline)
+
+    @contextlib.contextmanager
+    def _slot(self, sizes: list[int], deadline: float) -> Iterator[Slot]:
+        """Waits until the client has room for transactions of some sizes."""
+        window, slot = self._peers.window, Slot(sizes)
+        try:
+            window.enter(slot, deadline)
+            if not slot.has_room:
+                cause = "the timeout has passed" if time.monotonic() >= deadline else "the client's earlier calls have failed"
+                raise Error(f"it was not sent, since {cause}")
+            yield slot
+        finally:
+            window.leave(slot)
+
+    def _commit(self, tx: bytes, slot: Slot, deadline: float) -> Receipt:
+        tour, commit = Tour(self._peers, deadline - time.monotonic(), slot), _Commit(tx)
         [outcome] = _commit_in_order(tour, [commit], lambda peer, _, deadline: [self._sharing[peer].submit(commit, deadline)])
         if isinstance(outcome, Exception):
             raise outcome
@@ -276,32 +329,42 @@ class Client:
         """Signs payloads and commits them in their order.
 
         It sends up to 1,000 at once, and waits for their commit before it sends the next group. A failure does not stop the rest
-        of its group, but all later groups, and the call then raises Incomplete.
+        of its group, but all later groups, and the call then raises Incomplete. If KeyboardInterrupt or SystemExit ends the call,
+        that exception gets the attribute `outcomes` of Incomplete.
         """
         if isinstance(payloads, (str, bytes)):
             raise TypeError("want a list of payloads: use submit for a single one")
         encoded = [_encoded(payload) for payload in payloads]
-        deadline = time.monotonic() + (math.inf if timeout is None else timeout)
+        deadline = _deadline(timeout)
 
-        receipts: list[Receipt] = []
-        for group in _groups(encoded):
-            outcomes = self._submit_group(group, deadline)
-            successes = [outcome for outcome in outcomes if isinstance(outcome, Receipt)]
-            if len(successes) < len(group):
-                left = len(encoded) - len(receipts) - len(outcomes)
-                not_sent = [Error("the payload was not sent, since an earlier one has failed")] * left
-                raise Incomplete([*receipts, *outcomes, *not_sent])
-            receipts += successes
+        progress = _ListProgress(len(encoded))
+        try:
+            for group in _groups(encoded):
+                latest = self._submit_group(group, deadline, progress)
+                if any(isinstance(outcome, Exception) for outcome in latest):
+                    break
+            outcomes = progress.outcomes(Error(_NOT_SENT))
+        except Exception as error:
+            outcomes = progress.outcomes(error)
+        except BaseException as interruption:  # it keeps its class, so that `except Exception` does not swallow it
+            vars(interruption)["outcomes"] = progress.outcomes(Error("the call was interrupted"))
+            raise
+
+        receipts = [outcome for outcome in outcomes if isinstance(outcome, Receipt)]
+        if len(receipts) < len(outcomes):
+            raise Incomplete(outcomes)
         return receipts
 
-    def _submit_group(self, payloads: list[bytes], deadline: float) -> list[Receipt | Exception]:
-        """Returns the outcome of each payload, or only an error for the first if it has sent nothing."""
-        try:
-            txs = self._sign_all(payloads, deadline - time.monotonic())
-            tour = Tour(self._peers, deadline - time.monotonic())
-        except Exception as error:
-            return [error]
-        return _commit_in_order(tour, [_Commit(tx) for tx in txs], send)
+    def _submit_group(self, payloads: list[bytes], deadline: float, progress: _ListProgress) -> list[Receipt | Exception]:
+        """Returns the outcome of each payload, and records it too."""
+        with self._slot([_TX_OVERHEAD + len(payload) for payload in payloads], deadline) as slot:
+            commits = [_Commit(tx) for tx in self._sign_all(payloads, deadline - time.monotonic())]
+            tour = Tour(self._peers, deadline - time.monotonic(), slot)
+
+            progress.entries += commits
+            outcomes = _commit_in_order(tour, commits, send)
+            progress.entries[-len(commits) :] = outcomes  # which frees the signed transactions
+            return outcomes
 
     def query(self, path: str = "", data: bytes | str = b"", *, min_height: int = 0, timeout: float | None = None) -> Answer:
         """Reads the application's state. The answer reflects min_height, and this client's commits and earlier answers."""
@@ -418,6 +481,20 @@ class Client:
             tour.do(tour.status)
 
 
+_clients: weakref.WeakValueDictionary[int, Client] = weakref.WeakValueDictionary()  # by their identities
+
+
+def _after_fork() -> None:
+    """A child inherits the locks, places and shared requests of its parent's calls, but not the threads that would end them."""
+    for client in list(_clients.values()):
+        client._peers.forget_calls()
+        client._begin_sharing()
+
+
+if hasattr(os, "register_at_fork"):  # Windows has no fork
+    os.register_at_fork(after_in_child=_after_fork)
+
+
 @dataclass(frozen=True)
 class _Place:
     """A cursor with what is known of its chain."""
@@ -470,7 +547,11 @@ class _Commit(Submission):
         if len(tx) > _MAX_REQUEST:
             self.fail(Refused("too_large", f"it is too large: {len(tx)} bytes, want at most the network's max_tx_bytes", None))
 
-    def fail(self, cause: Exception) -> None:
+    def end(self, cause: Exception) -> Receipt | Exception:
+        """Returns the outcome. An open commit fails with a cause that others may share."""
+        return self.outcome or self.fail(copy.copy(cause) if isinstance(cause, Error) else cause)  # each gets its own ID
+
+    def fail(self, cause: Exception) -> Exception:
         """Ends the commit, with an error that tells the program what is safe."""
         error: Exception
         if isinstance(cause, Expired):
@@ -487,6 +568,7 @@ class _Commit(Submission):
         if isinstance(error, Error):
             error.id = self.id
         self.outcome = error
+        return error
 
     def record(self, verdict: Json, tour: Tour) -> PeerError | None:
         """Notes a verdict. Returns the peer's failure, unless the commit has ended or the transaction is pending."""
@@ -502,7 +584,9 @@ class _Commit(Submission):
             self.fail(Expired(f"the transaction has expired: {verdict['reason']}"))
         elif not (verdict["retry"] or self.in_doubt or verdict["code"] in _PEERS_OWN):
             self.fail(self.refusal)
-        return None if self.outcome else PeerError(f"{peer.address}: {verdict['reason']}", final=not verdict["retry"])
+
+        kind = Overloaded if verdict["code"] in _OVERLOADS else PeerError
+        return None if self.outcome else kind(f"{peer.address}: {verdict['reason']}", final=not verdict["retry"])
 
     def _committed(self, verdict: Json, tour: Tour) -> PeerError | None:
         if verdict["height"]:  # 0: the wait has ended just before the block was synced
@@ -510,9 +594,26 @@ class _Commit(Submission):
             tour.peers.reached(verdict["height"])
             if self.receipt.result or not tour.peers.has_app:
                 self.outcome = self.receipt
+                if tour.slot:
+                    tour.peers.window.progress(tour.slot)
                 return None
         final = bool(verdict["height"]) and verdict["execution"] != "pending"
-        return PeerError(f"{tour.peer.address} does not have the result", final=final)
+        kind = PeerError if final else Executing
+        return kind(f"{tour.peer.address} does not have the result", final=final)
+
+
+class _ListProgress:
+    """What is known of a list's payloads. It is true at every moment, since a signal's handler can raise an exception anywhere."""
+
+    def __init__(self, length: int) -> None:
+        self.length = length
+        self.entries: list[Receipt | Exception | _Commit] = []  # for the payloads that may have been sent
+
+    def outcomes(self, cause: Exception) -> list[Receipt | Exception]:
+        """Returns an outcome for each payload. The cause ends the open commits, and is the error of the first payload after them."""
+        known = [entry.end(cause) if isinstance(entry, _Commit) else entry for entry in self.entries]
+        not_sent = [Error(_NOT_SENT)] * (self.length - len(known))
+        return [*known, cause, *not_sent][: self.length]
 
 
 def _commit_in_order(
@@ -547,9 +648,16 @@ def _commit_in_order(
             elif failures:
                 tour.fail(next((failure for failure in failures if not failure.final), failures[0]))
     except Exception as error:
-        for commit in unsettled():
-            commit.fail(copy.copy(error) if isinstance(error, Error) else error)  # each gets its own ID
+        return [commit.end(error) for commit in commits]
     return [commit.outcome for commit in commits if commit.outcome is not None]
+
+
+def _deadline(timeout: float | None) -> float:
+    return time.monotonic() + (math.inf if timeout is None else timeout)
+
+
+def _timeout(deadline: float) -> float | None:
+    return None if deadline == math.inf else deadline - time.monotonic()
 
 
 def _groups(payloads: list[bytes]) -> Iterator[list[bytes]]:

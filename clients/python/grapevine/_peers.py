@@ -18,6 +18,8 @@ from base64 import b64encode
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
+from ._window import Slot, Window
+
 Json = dict[str, Any]
 _T = TypeVar("_T")
 
@@ -65,6 +67,14 @@ class PeerError(Error):
 
 class Silence(PeerError):
     """A peer has sent nothing for too long."""
+
+
+class Overloaded(PeerError):
+    """A peer has refused a transaction for lack of capacity."""
+
+
+class Executing(PeerError):
+    """A peer's application has not reached a committed transaction yet."""
 
 
 def _fits(value: Any, shape: Any) -> bool:
@@ -156,6 +166,7 @@ class Peer:
         self.headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
         self.checked = False  # it has shown the right network, and has not failed since
         self.network = ""  # the client's, once this peer has been compared with it
+        self.has_prompt_refusals = False  # it knows that field; releases up to 0.7.0 refuse a request that has it
         self.queue = _Queue()
 
     def _connection(self, timeout: float) -> http.client.HTTPConnection:
@@ -286,6 +297,14 @@ class Peers:
         self.height = 0  # the highest that a peer has reported
         self.floor = 0  # the highest height of this client's commits and answers
         self.lock = threading.Lock()  # for changes that depend on the old value
+        self.window = Window(patience)
+
+    def forget_calls(self) -> None:
+        """Replaces all that running calls may hold, and keeps what the peers have reported."""
+        self.lock = threading.Lock()
+        self.window = Window(self.patience)
+        for peer in self.all:
+            peer.queue = _Queue()
 
     def record(self, peer: Peer, status: Json) -> Json:
         """Notes a peer's status, or raises an error if it is that of another network."""
@@ -294,6 +313,7 @@ class Peers:
             peer.network, peer.checked = self.network, status["genesis_id"] == self.network
             if not peer.checked:
                 raise peer.in_other_network(f"the network {status['chain_id']}", status["genesis_id"])
+            peer.has_prompt_refusals = bool(status.get("prompt_refusals"))
             self.has_app = self.has_app or bool(status.get("app"))
             self.height = max(self.height, status["height"])
         return status
@@ -343,7 +363,8 @@ def _failure(messages: list[str]) -> Error:
 class Tour:
     """The course of one operation over the peers."""
 
-    def __init__(self, peers: Peers, timeout: float | None = None) -> None:
+    def __init__(self, peers: Peers, timeout: float | None = None, slot: Slot | None = None) -> None:
+        self.slot = slot  # that of a call which commits transactions
         self.deadline = time.monotonic() + (math.inf if timeout is None else timeout)
         self.peers = peers
         # The survey waits for silent peers, so it gets only half of the time.
@@ -378,19 +399,35 @@ class Tour:
 
     def fail(self, error: PeerError) -> None:
         """Moves to the next peer, after a pause if all have failed. Raises an error if the tour is over."""
-        self.peer.checked = False
+        awaits_capacity = self.slot is not None and (isinstance(error, (Overloaded, Executing)) or error.pause > 0)
+        if not awaits_capacity:
+            self.peer.checked = False
         self.errors[self.peer] = error
         self.tried.add(self.peer)
         self.since = self.since or time.monotonic()
+        if awaits_capacity:  # the peer is healthy while the client's other calls succeed
+            self.since = max(self.since, self.peers.window.progress_at)
+
         pauses = [e.pause for e in self.errors.values() if not e.final]
         patience = self.since + self.peers.patience - time.monotonic()
         if len(self.errors) == len(self.peers.all) and (not pauses or patience <= 0):
             raise _failure([str(e) for e in self.errors.values()])
+
         if len(self.tried) == len(self.peers.all):
             self.tried = {peer for peer, e in self.errors.items() if e.final}
             self.pause = min(2 * self.pause, 1)
-            time.sleep(min(max(self.pause, min(pauses)), patience, self.remaining()))
+            pause_end = time.monotonic() + min(max(self.pause, min(pauses)), patience, self.remaining())
+            is_overloaded = any(isinstance(e, Overloaded) for e in self.errors.values())
+            if self.slot and is_overloaded:
+                self._back_off(self.slot, self.since)
+            time.sleep(max(pause_end - time.monotonic(), 0))
         self.rotate()
+
+    def _back_off(self, slot: Slot, since: float) -> None:
+        self.peers.window.back_off(slot, since, self.deadline)
+        if not slot.has_room:
+            raise _failure([str(e) for e in self.errors.values()])
+        self.since = max(since, self.peers.window.progress_at)
 
     def rotate(self) -> None:
         self.move_on([p for p in self.peers.all if p not in self.tried])

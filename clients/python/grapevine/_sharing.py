@@ -29,26 +29,40 @@ class Submission:
     def __init__(self, tx: bytes) -> None:
         self.tx = tx
         self.id = hashlib.sha256(tx).hexdigest()
-        self.in_doubt = False  # some attempt is not proven to have had no effect
+        self.doubts: set[object] = set()  # the attempts that are not proven to have had no effect
+
+    @property
+    def in_doubt(self) -> bool:
+        return bool(self.doubts)
 
 
-def send(peer: Peer, submissions: Sequence[Submission], deadline: float) -> list[Json]:
-    """Makes one request, and returns a verdict for each submission."""
+def send(peer: Peer, submissions: Sequence[Submission], deadline: float, prompt_refusals: bool = False) -> list[Json]:
+    """Makes one request, and returns a verdict for each submission.
+
+    With prompt_refusals, the peer does not wait for commits if it refuses any transaction.
+    """
     wait = min(TURN, deadline - time.monotonic())
     body = {"txs": [base64.b64encode(s.tx).decode() for s in submissions], "wait": max(1, int(wait * 1e9))}
+    if prompt_refusals:
+        body["prompt_refusals"] = True
+
+    attempt = object()
+    for submission in submissions:
+        submission.doubts.add(attempt)  # beforehand, since a signal's handler can raise an exception anywhere
     try:
         verdicts: list[Json] = peer.ask("/v1/txs", _VERDICTS_SHAPE, deadline, body, wait + ANSWER_TIMEOUT)["verdicts"]
         if len(verdicts) != len(submissions) or not all(map(_is_verdict_on, verdicts, submissions)):
             raise peer.unreadable()
-    except Exception as error:
-        if not (isinstance(error, PeerError) and error.no_effect):
+    except PeerError as error:
+        if error.no_effect:
             for submission in submissions:
-                submission.in_doubt = True
+                submission.doubts.remove(attempt)
         raise
 
     for submission, verdict in zip(submissions, verdicts, strict=True):
-        if verdict["status"] != "refused" or verdict["code"] == "undetermined" or verdict.get("in_doubt"):
-            submission.in_doubt = True
+        had_no_effect = verdict["status"] == "refused" and verdict["code"] != "undetermined" and not verdict.get("in_doubt")
+        if had_no_effect:
+            submission.doubts.remove(attempt)
     return verdicts
 
 
@@ -57,19 +71,26 @@ def _is_verdict_on(verdict: Json, submission: Submission) -> bool:
 
 
 @dataclass
+class _Call:
+    """One call's part of a shared request. It ends with a verdict or an error."""
+
+    deadline: float
+    done: threading.Event = field(default_factory=threading.Event)
+    verdict: Json = field(default_factory=dict)
+    error: Exception | None = None
+
+
+@dataclass(eq=False)
 class _Request:
     """A request for several calls. A thread of its own sends it, so that it outlasts the timeout of any one of them."""
 
-    deadlines: dict[Submission, float] = field(default_factory=dict)
+    calls: dict[Submission, _Call] = field(default_factory=dict)
     size: int = 0
     is_sent: bool = False
-    done: threading.Event = field(default_factory=threading.Event)
-    verdicts: dict[Submission, Json] = field(default_factory=dict)
-    error: Exception | None = None
 
     def may_take(self, submission: Submission) -> bool:
         # A peer of 0.6.0 may refuse the second copy in a request, and commit the first.
-        is_repeated = any(other.id == submission.id for other in self.deadlines)
+        is_repeated = any(other.id == submission.id for other in self.calls)
         return not is_repeated and self.size + len(submission.tx) <= _MAX_SHARED_BYTES
 
 
@@ -84,17 +105,19 @@ class Sharing:
 
     def submit(self, submission: Submission, deadline: float) -> Json:
         """Returns the peer's verdict."""
-        if request := self._join(submission, deadline):
-            self._await(request, submission, deadline)
+        call = _Call(deadline)
+        request = self._join(submission, call)
+        if request:
+            self._await(request, submission, call)
             # A proxy may have refused the request for its size. It or the application may also have failed on another call's payload.
-            if not request.error and request.verdicts[submission]["code"] != "app_unavailable":
-                return request.verdicts[submission]
-            may_pass_alone = isinstance(request.error, PeerError) and request.error.final
-            if request.error and not may_pass_alone:
-                raise copy.copy(request.error)  # each call adds its own ID and traceback
+            if not call.error and call.verdict["code"] != "app_unavailable":
+                return call.verdict
+            may_pass_alone = isinstance(call.error, PeerError) and call.error.final
+            if call.error and not may_pass_alone:
+                raise copy.copy(call.error)  # each call adds its own ID and traceback
         return self._counted([submission], deadline)[0]
 
-    def _join(self, submission: Submission, deadline: float) -> _Request | None:
+    def _join(self, submission: Submission, call: _Call) -> _Request | None:
         """Adds a submission to the next request, unless it has to go alone."""
         size = len(submission.tx)
         with self._lock:
@@ -113,21 +136,21 @@ class Sharing:
                     return None
                 self._gathering = request
 
-            request.deadlines[submission] = deadline
+            request.calls[submission] = call
             request.size += size
             return request
 
-    def _await(self, request: _Request, submission: Submission, deadline: float) -> None:
-        """Waits for the end of a request, or leaves it."""
+    def _await(self, request: _Request, submission: Submission, call: _Call) -> None:
+        """Waits for the answer to a call, or leaves its request."""
         try:
-            if not request.done.wait(min(deadline - time.monotonic(), threading.TIMEOUT_MAX)):
+            if not call.done.wait(min(call.deadline - time.monotonic(), threading.TIMEOUT_MAX)):
                 raise PeerError(f"{self._peer.address} has not answered in time")
         except BaseException:  # also that of a signal's handler
             with self._lock:
                 if request.is_sent:
-                    submission.in_doubt = True
+                    submission.doubts.add(request)
                 else:
-                    del request.deadlines[submission]
+                    del request.calls[submission]
             raise
 
     def _run(self, request: _Request) -> None:
@@ -136,19 +159,37 @@ class Sharing:
             if self._gathering is request:
                 self._gathering = None
 
-        try:
-            if submissions := list(request.deadlines):
-                verdicts = self._counted(submissions, max(request.deadlines.values()))
-                request.verdicts = dict(zip(submissions, verdicts, strict=True))
-        except Exception as error:
-            request.error = error
-        request.done.set()
+        prompt_refusals = len(request.calls) > 1 and self._peer.has_prompt_refusals
+        rest = self._answer(request.calls, prompt_refusals)
+        self._answer(rest, prompt_refusals=False)  # no new call joins them, so no further refusal can end their wait
 
-    def _counted(self, submissions: Sequence[Submission], deadline: float) -> list[Json]:
+    def _answer(self, calls: dict[Submission, _Call], prompt_refusals: bool) -> dict[Submission, _Call]:
+        """Makes one request, and ends its calls. Returns those for whose commit the peer has not waited, because of a refusal."""
+        if not calls:
+            return {}
+        try:
+            verdicts = self._counted(list(calls), max(call.deadline for call in calls.values()), prompt_refusals)
+        except Exception as error:
+            for call in calls.values():
+                call.error = error
+                call.done.set()
+            return {}
+
+        has_waited = not prompt_refusals or all(verdict["status"] != "refused" for verdict in verdicts)
+        rest = {}
+        for (submission, call), verdict in zip(calls.items(), verdicts, strict=True):
+            if has_waited or verdict["status"] == "refused":
+                call.verdict = verdict
+                call.done.set()
+            else:
+                rest[submission] = call
+        return rest
+
+    def _counted(self, submissions: Sequence[Submission], deadline: float, prompt_refusals: bool = False) -> list[Json]:
         with self._lock:
             self._running += 1
         try:
-            return send(self._peer, submissions, deadline)
+            return send(self._peer, submissions, deadline, prompt_refusals)
         finally:
             with self._lock:
                 self._running -= 1

@@ -40,6 +40,9 @@ type request struct {
 	Tx      []byte          `json:"tx"`
 	Senders []string        `json:"senders"`
 	From    cursor          `json:"from"`
+	// Seconds is by how much skip advances the clock of all clients in JavaScript or Python. For fork, which submits in a child
+	// of Python, it is the child's time limit.
+	Seconds float64 `json:"seconds"`
 	// Payloads are for submit-all.
 	Payloads []string `json:"payloads"`
 	// Checkpoint is for read, which reads a stream with the filter in Options to its end. Calls of read must not overlap.

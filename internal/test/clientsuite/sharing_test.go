@@ -30,12 +30,20 @@ type submitter struct {
 	world  *world
 	driver driver
 	count  int // of its payloads
+
+	// For connect:
+	patience float64 // in seconds; 0: the default
+	isOld    bool    // the status is that of release 0.7.0
 }
 
 func (s *submitter) connect(intercept interceptor) {
 	next := newGateway(s.T, s.world.plain.APIAddr())
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := exchange{w, r, kinds[r.Method+" "+path.Base(r.URL.Path)], !strings.HasPrefix(r.URL.Path, "/v1/")}
+		if x.kind == "status" && s.isOld {
+			s.answerWithOldStatus(x)
+			return
+		}
 		if x.kind != "submit" || !intercept(x, x.peekTxs()) {
 			next.ServeHTTP(w, r)
 		}
@@ -45,18 +53,22 @@ func (s *submitter) connect(intercept interceptor) {
 		server.Close()
 	})
 
-	options := testkit.Must(json.Marshal(map[string]string{"key": s.world.path("client.key")}))
+	options := testkit.Must(json.Marshal(map[string]any{"key": s.world.path("client.key"), "patience": cmp.Or(s.patience, 60)}))
 	s.call(request{Call: "new", Peers: []string{server.Listener.Addr().String()}, Options: options, Slack: hang.Seconds()})
 }
 
-// peekTxs returns the transactions of a submission, whose body remains readable.
-func (x exchange) peekTxs() (txs []*block.Tx) {
+// peek returns a submission, whose body remains readable.
+func (x exchange) peek() *apipb.SubmitTxsRequest {
 	body, err := io.ReadAll(x.request.Body)
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
 	x.request.Body = io.NopCloser(bytes.NewReader(body))
-	for _, raw := range x.decode(body, &apipb.SubmitTxsRequest{}).(*apipb.SubmitTxsRequest).Txs {
+	return x.decode(body, &apipb.SubmitTxsRequest{}).(*apipb.SubmitTxsRequest)
+}
+
+func (x exchange) peekTxs() (txs []*block.Tx) {
+	for _, raw := range x.peek().Txs {
 		txs = append(txs, testkit.Must(block.DecodeTx(raw)))
 	}
 	return txs
@@ -295,8 +307,20 @@ func TestLargeRequestsWithSeveralTransactions(t *testing.T) {
 			"a list keeps its order":                (*submitter).inOrder,
 			"a list stops after a failed group":     (*submitter).failedGroup,
 			"a refusal does not undo an acceptance": (*submitter).refusedAfterAcceptance,
+			"a refusal waits for no commit":         (*submitter).promptRefusal,
+			"an older peer gets no new field":       (*submitter).olderPeer,
+			"few calls retry at a busy peer":        (*submitter).fewRetries,
+			"an interrupted list has its outcomes":  (*submitter).interruptedList,
+			"late results are requested together":   (*submitter).lateResults,
 		} {
 			t.Run(language+"/"+name, func(t *testing.T) { play(&submitter{T: t, world: w, driver: d}) })
+		}
+
+		if language != "go" { // package client tests it in virtual time
+			t.Run(language+"/successes renew the patience", func(t *testing.T) { (&submitter{T: t, world: w, driver: d}).renewedPatience() })
+		}
+		if language == "python" {
+			t.Run(language+"/a forked child submits", func(t *testing.T) { (&submitter{T: t, world: w, driver: d}).forkedChild() })
 		}
 	}
 }

@@ -178,7 +178,10 @@ func startTunnel(t *testing.T) string {
 		defer near.Close()
 		defer context.AfterFunc(t.Context(), func() { near.Close() })()
 		io.WriteString(near, "HTTP/1.1 200 OK\r\n\r\n")
-		go io.Copy(near, far)
+		go func() {
+			io.Copy(near, far)
+			near.Close() // the peer may have given up a slow handshake
+		}()
 		io.Copy(far, near)
 	}))
 	t.Cleanup(s.Close)

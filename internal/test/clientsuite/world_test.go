@@ -135,7 +135,9 @@ func (p *peer) network() block.ID { return p.cfg.Genesis.ID() }
 // commit commits a payload without a client, and returns its place.
 func (p *peer) commit(t *testing.T, key sig.Key, payload string) cursor {
 	tx := p.NewTx(key, []byte(payload))
-	testkit.Must(p.Submit(t.Context(), []*block.Tx{tx}))
+	testkit.WaitNoError(t, "the peer takes the payload", func() error { // on a slow machine it may be busy
+		return testkit.Must(p.Submit(t.Context(), []*block.Tx{tx}))[0].Err
+	})
 	_, height, err := p.Result(patient(t), tx)
 	if err != nil {
 		t.Fatal(err)

@@ -319,19 +319,7 @@ func (n *node) status() *apipb.GetStatusResponse {
 		PromptRefusals: true,
 	}
 	for _, o := range own.Orderers {
-		res.Orderers = append(res.Orderers, &apipb.Orderer{
-			PeerId:       o.PeerID,
-			Name:         o.Name,
-			Reachable:    o.Reachable,
-			State:        o.State,
-			Silent:       o.Silent.Nanoseconds(),
-			Behind:       o.Behind,
-			LastHeard:    o.LastHeard.Nanoseconds(),
-			Addr:         o.Addr,
-			MissedVotes:  o.MissedVotes,
-			NotVoting:    o.NotVoting,
-			NotConnected: o.NotConnected,
-		})
+		res.Orderers = append(res.Orderers, ordererView(o))
 	}
 
 	if n.cfg.App != nil {
@@ -347,4 +335,20 @@ func (n *node) status() *apipb.GetStatusResponse {
 		res.Ready, res.Reason = false, err.Error()
 	}
 	return res
+}
+
+func ordererView(o Orderer) *apipb.Orderer {
+	return &apipb.Orderer{
+		PeerId:       o.PeerID,
+		Name:         o.Name,
+		Reachable:    o.Reachable,
+		State:        o.State,
+		Silent:       o.Silent.Nanoseconds(),
+		Behind:       o.Behind,
+		LastHeard:    o.LastHeard.Nanoseconds(),
+		Addr:         o.Addr,
+		MissedVotes:  o.MissedVotes,
+		NotVoting:    o.NotVoting,
+		NotConnected: o.NotConnected,
+	}
 }

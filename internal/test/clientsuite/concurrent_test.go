@@ -69,10 +69,22 @@ func (s *submitter) answerWithOldStatus(x exchange) {
 
 // fewRetries has a peer that is full until one transaction comes for the fourth time.
 func (s *submitter) fewRetries() {
+	const calls = 6
+	var requests atomic.Int32
+	allArrived := make(chan struct{})
+
 	var mu sync.Mutex
 	attempts := map[block.ID]int{}
 	retried, hasRoom := 0, false
 	s.connect(func(x exchange, txs []*block.Tx) bool {
+		if requests.Add(1) == calls {
+			close(allArrived)
+		}
+		select {
+		case <-allArrived:
+		case <-s.Context().Done():
+		}
+
 		mu.Lock()
 		defer mu.Unlock()
 		id := txs[0].ID() // it is too large to share its request
@@ -88,13 +100,12 @@ func (s *submitter) fewRetries() {
 		x.answerWith(txs, fullVerdict, fullVerdict)
 		return true
 	})
-	s.submitEach(slices.Repeat([]string{strings.Repeat("x", 128<<10)}, 10)...)
+	s.submitEach(slices.Repeat([]string{strings.Repeat("x", 128<<10)}, calls)...)
 
-	// The smallest window has two calls. Those that retry before the others have begun may lose their places to them.
 	mu.Lock()
 	defer mu.Unlock()
-	if retried > 4 {
-		s.Errorf("%d of 10 calls have retried before any commit, want at most 4", retried)
+	if retried > 2 {
+		s.Errorf("%d calls have retried before any commit, want only the 2 of the smallest window", retried)
 	}
 }
 

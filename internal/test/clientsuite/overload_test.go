@@ -1,4 +1,4 @@
-package client_test
+package clientsuite
 
 import (
 	"context"
@@ -20,6 +20,9 @@ import (
 	"grapevine/client"
 	"grapevine/internal/test/testkit"
 )
+
+// patience is that of the Go clients in this file, which run in virtual time.
+const patience = 10 * time.Second
 
 // slowPeer commits at once, and executes one transaction after another. It is busy while its backlog is full.
 type slowPeer struct {
@@ -110,6 +113,7 @@ func (p *slowPeer) serve(t *testing.T) *client.Client {
 }
 
 func TestConcurrentCallsLastWhileThePeerCommits(t *testing.T) {
+	testkit.Slow(t)
 	for name, c := range map[string]struct {
 		calls         int
 		each, backlog time.Duration
@@ -117,10 +121,10 @@ func TestConcurrentCallsLastWhileThePeerCommits(t *testing.T) {
 		within        time.Duration
 		requests      int
 	}{
-		"busy":            {800, 25 * time.Millisecond, 3 * time.Second, "committed", 25 * time.Second, 400},
-		"long backlog":    {800, 25 * time.Millisecond, time.Hour, "committed", 22 * time.Second, 100},
-		"few slow calls":  {5, patience / 2, time.Hour, "committed", 3 * patience, 100},
-		"commits nothing": {400, 0, 0, "refused busy", patience + time.Second, 800},
+		"busy":            {800, 25 * time.Millisecond, 3 * time.Second, "ok", 25 * time.Second, 400},
+		"long backlog":    {800, 25 * time.Millisecond, time.Hour, "ok", 22 * time.Second, 100},
+		"few slow calls":  {5, patience / 2, time.Hour, "ok", 3 * patience, 100},
+		"commits nothing": {400, 0, 0, "Refused", patience + time.Second, 800},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -135,7 +139,7 @@ func TestConcurrentCallsLastWhileThePeerCommits(t *testing.T) {
 				calls.Wait()
 
 				for _, err := range errs {
-					if outcome(err) != c.want {
+					if classify(reply{}, err).Outcome != c.want {
 						t.Fatalf("got %v, want %s", err, c.want)
 					}
 				}

@@ -75,7 +75,7 @@ export class Tour {
     for (;;) {
       this.signal?.throwIfAborted();
       try {
-        if (!this.peer.checked) await this.peers.status(this.peer, this.signal);
+        if (!this.peer.checked) await this.peers.sharedStatus(this.peer, this.signal);
         return await call(this.peer);
       } catch (error) {
         if (!(error instanceof PeerError) || error.aborted) throw error;
@@ -154,6 +154,8 @@ export class Peers {
   height = 0;
   /** The highest height of this client's commits and answers. */
   floor = 0;
+  /** @type {Map<Peer, Promise<Json>>} The running requests of sharedStatus. */
+  #asking = new Map();
 
   /** @param {Peer[]} all @param {Options} options */
   constructor(all, { network, patience = 60000 }) {
@@ -183,6 +185,25 @@ export class Peers {
   /** @param {Peer} peer @param {AbortSignal} [signal] */
   async status(peer, signal) {
     return this.record(peer, await peer.status({ signal }));
+  }
+
+  /**
+   * Is like status, but joins a running request. The failure of one shared submission would otherwise cause hundreds.
+   * @param {Peer} peer @param {AbortSignal} [signal]
+   */
+  async sharedStatus(peer, signal) {
+    for (let running = this.#asking.get(peer); running; running = this.#asking.get(peer)) {
+      try {
+        return await (signal ? untilAborted(running, signal) : running);
+      } catch (error) {
+        signal?.throwIfAborted();
+        if (error instanceof PeerError) throw error; // otherwise only the call that asked has ended
+      }
+    }
+
+    const own = this.status(peer, signal).finally(() => this.#asking.delete(peer));
+    this.#asking.set(peer, own);
+    return own;
   }
 
   /** @param {number} height */

@@ -133,11 +133,11 @@ export class SharedStatus {
     this.#peers = peers;
   }
 
-  /** Returns a new status. Without a shared one a call asks by itself, so that its errors are its own. @param {AbortSignal} [signal] */
+  /** Returns a new status. Without a shared one a call makes its own tour, so that its errors are its own. @param {AbortSignal} [signal] */
   async get(signal) {
     if (this.#asking) {
       const shared = await (signal ? untilAborted(this.#asking, signal) : this.#asking);
-      return shared ?? new Tour(this.#peers, signal).status();
+      return shared ?? new Tour(this.#peers, signal).do((peer) => this.#peers.sharedStatus(peer, signal));
     }
 
     const status = new Tour(this.#peers, signal).status();

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import http.client
 import io
 import ipaddress
@@ -144,6 +145,14 @@ class _Queue:
             with self.changed:
                 self.running -= 1
                 self.changed.notify()
+
+
+class _StatusRequest:
+    """A request that several calls await. It has no outcome if the call that made it has ended first."""
+
+    def __init__(self) -> None:
+        self.done = threading.Event()
+        self.outcome: Json | PeerError | None = None
 
 
 class Peer:
@@ -298,11 +307,13 @@ class Peers:
         self.floor = 0  # the highest height of this client's commits and answers
         self.lock = threading.Lock()  # for changes that depend on the old value
         self.window = Window(patience)
+        self.asking: dict[Peer, _StatusRequest] = {}  # the running requests of Tour.shared_status
 
     def forget_calls(self) -> None:
         """Replaces all that running calls may hold, and keeps what the peers have reported."""
         self.lock = threading.Lock()
         self.window = Window(self.patience)
+        self.asking = {}
         for peer in self.all:
             peer.queue = _Queue()
 
@@ -386,13 +397,39 @@ class Tour:
     def status(self, peer: Peer) -> Json:
         return self.peers.record(peer, peer.status(self.deadline))
 
+    def shared_status(self, peer: Peer) -> Json:
+        """Is like status, but joins a running request. The failure of one shared submission would otherwise cause hundreds."""
+        own = _StatusRequest()
+        while True:
+            running = self.peers.asking.setdefault(peer, own)
+            if running is own:
+                return self._ask_for_all(peer, own)
+
+            running.done.wait(min(self.remaining(), threading.TIMEOUT_MAX))
+            if isinstance(running.outcome, PeerError):
+                raise copy.copy(running.outcome)
+            if running.outcome:
+                return running.outcome
+
+    def _ask_for_all(self, peer: Peer, request: _StatusRequest) -> Json:
+        try:
+            request.outcome = self.status(peer)
+            return request.outcome
+        except PeerError as error:
+            if time.monotonic() < self.deadline:  # else this call's timeout was short
+                request.outcome = error
+            raise
+        finally:
+            del self.peers.asking[peer]
+            request.done.set()
+
     def do(self, call: Callable[[Peer], _T]) -> _T:
         """Calls a function with one peer after another, until it succeeds or the tour is over."""
         while True:
             self.remaining()
             try:
                 if not self.peer.checked:
-                    self.status(self.peer)
+                    self.shared_status(self.peer)
                 return call(self.peer)
             except PeerError as error:
                 self.fail(error)

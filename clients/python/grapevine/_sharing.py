@@ -205,7 +205,7 @@ class SharedStatus:
         self._status: Json | None = None  # None if the last request has failed
 
     def get(self, timeout: float | None) -> Json:
-        """Returns a new status. A call asks by itself if the running request fails or is slow, so that its errors are its own."""
+        """Returns a new status. A call makes its own tour if the running request fails or is slow, so that its errors are its own."""
         start, own = time.monotonic(), threading.Event()
         with self._lock:
             self._asking = asking = self._asking or own
@@ -229,4 +229,4 @@ class SharedStatus:
 
     def _ask(self, timeout: float | None) -> Json:
         tour = Tour(self._peers, timeout)
-        return tour.do(tour.status)
+        return tour.do(tour.shared_status)

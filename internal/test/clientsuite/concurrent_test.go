@@ -167,6 +167,20 @@ func (s *submitter) lateResults() {
 	}
 }
 
+// sharedCheck begins many calls at a peer whose network the client has not checked yet.
+func (s *submitter) sharedCheck() {
+	var checks atomic.Int32
+	s.onStatus = func() {
+		if checks.Add(1) > 1 {
+			s.Error("two checks of one peer overlap")
+		}
+		defer checks.Add(-1)
+		s.world.plain.commit(s.T, s.world.key, "meanwhile=") // which gives the other calls the time to arrive
+	}
+	s.connect(func(exchange, []*block.Tx) bool { return false })
+	s.commitEachTwice()
+}
+
 func (s *submitter) forkedChild() {
 	s.connect(func(exchange, []*block.Tx) bool { return false })
 	payload := s.payloads("child")[0]

@@ -34,12 +34,16 @@ type submitter struct {
 	// For connect:
 	patience float64 // in seconds; 0: the default
 	isOld    bool    // the status is that of release 0.7.0
+	onStatus func()  // called before a request for the status is passed on; may be nil
 }
 
 func (s *submitter) connect(intercept interceptor) {
 	next := newGateway(s.T, s.world.plain.APIAddr())
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := exchange{w, r, kinds[r.Method+" "+path.Base(r.URL.Path)], !strings.HasPrefix(r.URL.Path, "/v1/")}
+		if x.kind == "status" && s.onStatus != nil {
+			s.onStatus()
+		}
 		if x.kind == "status" && s.isOld {
 			s.answerWithOldStatus(x)
 			return
@@ -316,7 +320,8 @@ func TestLargeRequestsWithSeveralTransactions(t *testing.T) {
 			t.Run(language+"/"+name, func(t *testing.T) { play(&submitter{T: t, world: w, driver: d}) })
 		}
 
-		if language != "go" { // package client tests it in virtual time
+		if language != "go" { // its patience is tested in virtual time, and its requests have no queue to fill
+			t.Run(language+"/calls check a peer together", func(t *testing.T) { (&submitter{T: t, world: w, driver: d}).sharedCheck() })
 			t.Run(language+"/successes renew the patience", func(t *testing.T) { (&submitter{T: t, world: w, driver: d}).renewedPatience() })
 		}
 		if language == "python" {

@@ -102,8 +102,8 @@ package() (
 	local code=0
 	scripts/package.sh --dir "$work/dist" --trial && cd "$work/dist" && sha256sum --check --quiet ./*.sha256 &&
 		tar -xzf ./*.tar.gz && cd grapevine-*/ || return
-	ls docs/spec/README.md clients/js/{package.json,grapevine.js,commit.js,peers.js,sharing.js,types.d.ts} examples/{auditlog/auditlog,sqlite/mirror}.py \
-		clients/python/{pyproject.toml,grapevine/{__init__.py,_peers.py,_sharing.py,py.typed}} >/dev/null || return
+	ls docs/spec/README.md clients/js/{package.json,grapevine.js,commit.js,peers.js,sharing.js,window.js,types.d.ts} examples/{auditlog/auditlog,sqlite/mirror}.py \
+		clients/python/{pyproject.toml,grapevine/{__init__.py,_peers.py,_sharing.py,_window.py,py.typed}} >/dev/null || return
 	scripts/testnet.sh up -n 1 || return
 	bin/peer tx submit 'by the archive' --wait --dir .testnet --key .testnet/client.key || code=$?
 	scripts/testnet.sh down && return "$code"

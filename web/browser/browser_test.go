@@ -129,7 +129,7 @@ func markup(t *testing.T, p *page) {
 func client(t *testing.T, p *page, api string) {
 	text := strings.ReplaceAll(read(t, "../../docs/clients.md"), "127.0.0.1:9700", api)
 	var program strings.Builder
-	for _, module := range []string{"peers", "sharing", "commit", "grapevine"} {
+	for _, module := range []string{"window", "peers", "sharing", "commit", "grapevine"} {
 		program.WriteString(read(t, "../../clients/js/"+module+".js"))
 	}
 	for _, block := range regexp.MustCompile("(?ms)^```js\n(.*?)^```$").FindAllStringSubmatch(text, -1) {

@@ -173,7 +173,7 @@ func (w *testNetwork) restart(i int, change func(c *node.Config)) {
 	w.run(i)
 }
 
-// waitFor is testkit.Wait, and records the time that it returns as a figure. So most is a bound, and no deadline.
+// waitFor waits until ok returns true, and passes the elapsed time to testkit.AtMost. Exceeding most does not end the wait.
 func (w *testNetwork) waitFor(most time.Duration, what string, ok func() bool) time.Duration {
 	w.t.Helper()
 	took := testkit.Wait(w.t, what, ok)

@@ -98,8 +98,7 @@ Usage: scripts/soak.sh --long
   --scenarios   instead of a load: the scenarios crash (20 peers) and crowd (10), with
                 real peers
   --simulate N  instead of a testnet: N random scenarios (default 4000) in the event
-                world, others than those of scripts/test.sh, and the library's as they
-                are (there: of fewer peers and blocks, where they take long)
+                world, others than those of scripts/test.sh, and the built-in scenarios
   --worlds      instead of a testnet: do the two simulated worlds agree on bodies of
                 1 MiB, and on those of 128 KiB in 15 runs? (scripts/test.sh plays 1, of
                 fewer peers) Is GossipSub as measured elsewhere, of five networks? And are

@@ -125,7 +125,7 @@ export class Client {
   }
 
   /**
-   * Makes a call once the client has room for transactions of some sizes.
+   * Runs a call once the client's window admits transactions of the given sizes in bytes.
    * @template T @param {number[]} sizes @param {AbortSignal | undefined} signal @param {(slot: Slot) => Promise<T>} call
    */
   async #inWindow(sizes, signal, call) {

@@ -17,8 +17,8 @@ func isGivenUp(v failover.Verdict) bool { return v.TxVerdict == nil || v.Retry }
 func resumeIndex(verdicts []failover.Verdict) int {
 	resume := len(verdicts)
 	for i, v := range slices.Backward(verdicts) {
-		mayBeTaken := v.InDoubt || v.TxVerdict != nil && v.Status != api.StatusRefused
-		if mayBeTaken {
+		isTaken := v.TxVerdict != nil && v.Status != api.StatusRefused
+		if isTaken || v.InDoubt {
 			break
 		}
 		if isGivenUp(v) {

@@ -88,7 +88,7 @@ func (c change) affects(p *goPackage) bool {
 	return c.edited[p.dir] || linksIt || runsIt || readsIt
 }
 
-// stepsFor returns the steps that check a file beside the tests of its package.
+// stepsFor returns the steps of scripts/test.sh that a change of the file needs in addition to go test.
 func stepsFor(file string) []string {
 	var steps []string
 	switch path.Ext(file) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/parser"
+	"go/scanner"
 	"go/token"
 	"os"
 	"os/exec"
@@ -20,9 +21,11 @@ import (
 // longName matches the names of the tests that are jobs of their own.
 var longName = regexp.MustCompile(`^Test(Large|Soak)[A-Z]`)
 
+// concurrentImport matches the import paths that reveal concurrency.
+var concurrentImport = regexp.MustCompile(`^(sync|net$|net/http|testing/synctest|golang.org/x/sync)`)
+
 // What the text of a file reveals.
 var (
-	concurrency = regexp.MustCompile(`(?m)^\s*go |\bchan\b|<-|\.Go\(|"(sync|sync/atomic|net|net/http.*|testing/synctest)"`)
 	slowMark    = regexp.MustCompile(`testkit\.Slow\(|testing\.Short\(\)`)
 	programUse  = regexp.MustCompile(`clitest\.|CLITEST_PROGRAMS|cmd/peer"`)
 	outsidePath = regexp.MustCompile(`"\.\.[/"]`)
@@ -91,6 +94,7 @@ func (l listed) read() (*goPackage, error) {
 		imports:     l.dirsOf(l.Imports...),
 		testImports: l.dirsOf(slices.Concat(l.TestImports, l.XTestImports)...),
 	}
+	p.isConcurrent = slices.ContainsFunc(slices.Concat(l.Imports, l.TestImports, l.XTestImports), concurrentImport.MatchString)
 
 	for _, name := range slices.Concat(l.GoFiles, l.TestGoFiles, l.XTestGoFiles) {
 		file := filepath.Join(p.dir, name)
@@ -99,7 +103,7 @@ func (l listed) read() (*goPackage, error) {
 			return nil, err
 		}
 
-		p.isConcurrent = p.isConcurrent || concurrency.Match(text)
+		p.isConcurrent = p.isConcurrent || usesGoroutines(text)
 		if !strings.HasSuffix(name, "_test.go") {
 			continue
 		}
@@ -108,6 +112,21 @@ func (l listed) read() (*goPackage, error) {
 		}
 	}
 	return p, nil
+}
+
+// usesGoroutines reports whether Go source has a go statement or a channel, outside its strings and comments.
+func usesGoroutines(text []byte) bool {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(text)), text, nil, 0)
+	for {
+		_, next, _ := s.Scan()
+		switch next {
+		case token.GO, token.CHAN, token.ARROW:
+			return true
+		case token.EOF:
+			return false
+		}
+	}
 }
 
 // dirsOf returns the directories of those import paths that are in the module.
@@ -153,7 +172,7 @@ func (p *goPackage) addTests(file string, text []byte) error {
 	return nil
 }
 
-// where returns the packages that have tests, and for which a condition holds.
+// where filters packages by a predicate. It also drops those without tests.
 func where(packages []*goPackage, holds func(*goPackage) bool) []*goPackage {
 	return slices.DeleteFunc(slices.Clone(packages), func(p *goPackage) bool { return !p.hasTests || !holds(p) })
 }

@@ -60,11 +60,11 @@ modules() {
 	go mod tidy -diff && go mod verify
 }
 
-# What guides the fuzzer is built into the target's package alone. With -fuzz all that it imports would be
-# built anew, and the inputs that interest the fuzzer would be theirs. Our other decoders have their own targets.
+# Only the target's package is instrumented for coverage. go test -fuzz would also rebuild all its imports, and
+# the fuzzer would then explore those. Our other decoders have their own targets.
 #
-# A number of inputs, not a time: when the time is up just as an input runs, go test
-# now and then reports "context deadline exceeded" as a failure that found nothing.
+# The limit is a number of iterations. With a time limit, go test sometimes fails with "context deadline
+# exceeded" although it has found nothing.
 fuzz() {
 	local package target failed=0 count=0
 	while read -r package; do

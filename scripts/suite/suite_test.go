@@ -61,6 +61,22 @@ func TestEveryTestRunsOnceAndEveryFailureIsShown(t *testing.T) {
 	}
 }
 
+func TestConcurrentPackagesAreRecognized(t *testing.T) {
+	p := inModule(t, map[string]string{
+		"goroutine/a.go": "func f() { go f() }",
+		"channel/a.go":   "var c chan int",
+		"lock/a_test.go": `import _ "sync"`,
+		"quoting/a.go":   `const name = "sync" // a <- b`,
+	})
+
+	for _, got := range p.packages {
+		want := got.dir != "quoting"
+		if got.isConcurrent != want {
+			t.Errorf("%s: isConcurrent is %v", got.dir, got.isConcurrent)
+		}
+	}
+}
+
 func TestHelperMakesAllTestsSlow(t *testing.T) {
 	var p goPackage
 	testkit.NoError(t, p.addTests("a_test.go", []byte("package p\nfunc helper() { testkit.Slow(t) }")))

@@ -202,7 +202,7 @@ func (r *Runner) verifyAfterRefusal(ctx context.Context, state app.State, id blo
 	return r.refused.set(0)
 }
 
-// adopt stores the record of a state whose execution the node has not seen.
+// adopt accepts the application's state although the node has no results for it, and stores its height and hash.
 func (r *Runner) adopt(ctx context.Context, state app.State, id block.ID) error {
 	r.cfg.Logger.Warn("the application's state is adopted, and the results that led to it are unknown", "height", state.Height, "hash", hexOf(state.Hash))
 	if r.replacesResults(state, id) {

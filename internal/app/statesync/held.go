@@ -120,7 +120,7 @@ func (k *Keeper) NewestCertified() uint64 {
 func (k *Keeper) governsPruning() bool {
 	support := transfer.SupportOf(k.cfg.App)
 	hasHadOne := !k.IsEmpty() || k.failed.Load() != nil // the record of a failure outlasts a reset of the snapshots
-	if support == transfer.OnRequest || support == transfer.OwnHeights && hasHadOne {
+	if support == transfer.OnRequest || (support == transfer.OwnHeights && hasHadOne) {
 		k.hasSnapshots.Store(true)
 	}
 	return k.isOn() && k.hasSnapshots.Load()

@@ -45,7 +45,8 @@ type Slot struct {
 	woken         chan struct{} // closed at the end of that wait
 }
 
-// Enter waits until the client has room for transactions of some sizes. After success the caller must call Leave.
+// Enter blocks until the client's window admits a call whose transactions have the given sizes in bytes. Unless it returns
+// an error, the caller must call Leave.
 func (p *Peers) Enter(ctx context.Context, sizes ...int) (*Slot, error) {
 	s := &Slot{peers: p}
 	for _, size := range sizes {

@@ -24,7 +24,8 @@ import (
 // patience is that of the Go clients in this file, which run in virtual time.
 const patience = 10 * time.Second
 
-// slowPeer commits at once, and executes one transaction after another. It is busy while its backlog is full.
+// slowPeer is a fake peer with a slow application. It commits transactions immediately, and executes them serially. While too
+// many await execution, it refuses new ones as busy.
 type slowPeer struct {
 	apipbconnect.UnimplementedNodeHandler
 	each, backlog time.Duration

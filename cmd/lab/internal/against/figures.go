@@ -61,7 +61,8 @@ func refusedPercent(f txFigures) outcome.Figure {
 	return 100 * outcome.Figure(f.Refused) / outcome.Figure(f.Refused+f.Acknowledged)
 }
 
-// slowestRejoin returns seconds. A peer that has not rejoined counts with the observed time plus its remaining lag.
+// slowestRejoin returns the longest time, in seconds, that a peer needed to catch up after a fault. For a peer that never
+// caught up, it takes the time since its return plus its final lag.
 func slowestRejoin(r Run) float64 {
 	if len(r.Rejoins) == 0 {
 		return math.NaN()

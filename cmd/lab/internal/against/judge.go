@@ -27,7 +27,7 @@ type Verdict int
 const (
 	Worse     Verdict = iota // by more than the margin, and beyond the noise
 	Better                   // likewise
-	Undecided                // the means differ, but the seeds disagree or are too few
+	Undecided                // the means differ, but not with statistical significance
 	Same
 )
 

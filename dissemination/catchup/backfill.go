@@ -95,12 +95,15 @@ func (e *Engine) StopBackfill() { e.backfill, e.stalled = nil, false }
 
 // OnBackfillSnapshot handles a valid chain summary, and reports whether it is the requested one.
 func (e *Engine) OnBackfillSnapshot(from wire.PeerID, requestID uint32, height uint64) bool {
-	b, n := e.backfill, e.peer(from)
-	if b == nil || b.snapshot != height || n == nil || n.request == nil || !n.request.expects(requestID, height) {
+	n := e.answerer(from, requestID)
+	isNeeded := e.backfill != nil && e.backfill.snapshot == height
+	if !isNeeded || n == nil || !n.request.expects(height) {
 		return false
 	}
+
 	n.request.next++
-	n.note().penalty, e.backfill = 0, nil
+	n.note().penalty = 0
+	e.backfill = nil
 	return true
 }
 
@@ -112,7 +115,10 @@ func (e *Engine) FirstBackfill() (height uint64) {
 		if first > 1 {
 			first++
 		}
-		if n.snapshots && n.answers() && e.believes(n) && first < n.tip && (height == 0 || first < height) {
+
+		canSend := n.snapshots && n.answers() && e.believes(n) && first < n.tip
+		isLowest := height == 0 || first < height
+		if canSend && isLowest {
 			height = first
 		}
 	}
@@ -144,25 +150,40 @@ func (e *Engine) stepBackfill(now time.Time) {
 	if b == nil {
 		return
 	}
-	isPaused := e.active && e.confirmed > 0 || e.snapshot.excludesRanges()
-	if _, hasNext := b.received[b.tip+1]; isPaused || hasNext || b.snapshot == 0 && b.tip >= b.last {
+
+	isCatchingUp := e.active && e.confirmed > 0
+	if isCatchingUp || e.snapshot.excludesRanges() {
+		b.waitingSince = time.Time{}
+		return
+	}
+
+	// Only a wait for neighbours counts towards a stall, and none for the driver.
+	_, hasNext := b.received[b.tip+1]
+	isDone := b.snapshot == 0 && b.tip >= b.last
+	if hasNext || isDone {
 		b.waitingSince = time.Time{}
 	} else if b.waitingSince.IsZero() {
 		b.waitingSince = now
 	}
-	if isPaused {
-		return
-	}
+
 	open := e.openRequests(func(r *request) bool { return r.old })
 	if b.snapshot > 0 {
 		e.requestOldSnapshot(now, b.snapshot, open)
 		return
 	}
+
 	order := e.askable()
 	if e.singleSource && !b.onlyIDs {
 		order = e.keepSource(b, order)
 	}
-	w := wanted{b.tip + 1, min(b.last, b.tip+e.window()), b.received, maxBackfillBytes - b.bytes, maxBackfillRequests, b.onlyIDs}
+	w := wanted{
+		first:    b.tip + 1,
+		last:     min(b.last, b.tip+e.window()),
+		received: b.received,
+		room:     maxBackfillBytes - b.bytes,
+		maxOpen:  maxBackfillRequests,
+		onlyIDs:  b.onlyIDs,
+	}
 	e.requestRanges(now, w, open, order)
 }
 

@@ -48,36 +48,57 @@ func (e *Engine) OnOffer(now time.Time, from wire.PeerID, requestID uint32, o Of
 	if n == nil {
 		return false
 	}
-	s, last := e.snapshot, block.Tip{Height: n.request.to, ID: o.Last}
-	c := s.best
-	isRepeated := c != nil && slices.Contains(c.seen, last)
-	switch {
-	case c == nil:
+	s := e.snapshot
+	last := block.Tip{Height: n.request.to, ID: o.Last}
+
+	if s.best == nil {
+		// The first summary tells how many blocks the rules require above it. If it leaves too few, the engine requests a lower one.
 		isTooHigh := o.Lifetime > s.lifetime && last.Height > s.heightAt(n, o.Lifetime)
-		if s.lifetime = max(s.lifetime, o.Lifetime); isTooHigh { // the engine requests a lower one
+		s.lifetime = max(s.lifetime, o.Lifetime)
+		if isTooHigh {
 			return false
 		}
-		c, keep = &comparison{waitUntil: now.Add(compareWait)}, true
-	case last == block.Tip{Height: c.height, ID: c.Last}:
-		keep, c.isConfirmed = o.Closing > c.Closing, true
-	case !c.isConfirmed: // until two agree, later rules exclude more former orderers, and more peers have the blocks above a higher chain summary
-		keep = isRepeated || o.Rules > c.Rules || o.Rules == c.Rules && last.Height > c.height && s.suffices(n)
-		c.isConfirmed = isRepeated
+		s.best = &comparison{waitUntil: now.Add(compareWait)}
 	}
-	if s.best, c.seen = c, append(c.seen, last); keep {
+
+	c := s.best
+	keep = c.prefers(o, last, s.suffices(n))
+	if keep {
 		c.Offer, c.height = o, last.Height
 	}
+
+	c.isConfirmed = c.isConfirmed || slices.Contains(c.seen, last)
+	c.seen = append(c.seen, last)
 	if !slices.Contains(c.asked, from) { // it was asked before the comparison, and must not count twice
 		c.asked = append(c.asked, from)
 	}
 	return keep
 }
 
+// prefers reports whether an offer is better than the best one so far. SenderSuffices is the result of snapshotSearch.suffices.
+func (c *comparison) prefers(o Offer, last block.Tip, senderSuffices bool) bool {
+	switch {
+	case len(c.seen) == 0:
+		return true
+	case last == block.Tip{Height: c.height, ID: c.Last}:
+		return o.Closing > c.Closing
+	case c.isConfirmed:
+		return false
+	}
+
+	// Until two agree, later rules exclude more former orderers, and more peers have the blocks above a higher summary.
+	isRepeated := slices.Contains(c.seen, last)
+	hasLaterRules := o.Rules > c.Rules
+	isHigher := o.Rules == c.Rules && last.Height > c.height && senderSuffices
+	return isRepeated || hasLaterRules || isHigher
+}
+
 // OnCompleteSnapshot is OnOffer for a driver that knows only the heights of the closing blocks. Unless renewable is set, it ends the search.
 //
 // Deprecated: Use OnOffer, with which a former orderer cannot choose the chain summary.
 func (e *Engine) OnCompleteSnapshot(now time.Time, from wire.PeerID, requestID uint32, lifetime uint64, closing []uint64, renewable bool) (keep bool) {
-	if keep = e.OnOffer(now, from, requestID, Offer{Closing: len(closing), Lifetime: lifetime}); keep && !renewable {
+	keep = e.OnOffer(now, from, requestID, Offer{Closing: len(closing), Lifetime: lifetime})
+	if keep && !renewable {
 		e.snapshot.chooseBest()
 	}
 	return keep
@@ -86,27 +107,39 @@ func (e *Engine) OnCompleteSnapshot(now time.Time, from wire.PeerID, requestID u
 // chooseBest ends the search.
 func (s *snapshotSearch) chooseBest() { s.complete, s.requested = true, s.best.height }
 
-// compare requests another neighbour's chain summary, if possible at the greatest height of an earlier answer, or ends the search.
+// compare requests another neighbour's chain summary, or ends the search.
 func (e *Engine) compare(now time.Time, s *snapshotSearch) {
 	c := s.best
-	if c.isConfirmed && len(c.seen) >= comparedSnapshots || len(c.asked) >= maxAskedToCompare {
+	hasSeenEnough := c.isConfirmed && len(c.seen) >= comparedSnapshots
+	if hasSeenEnough || len(c.asked) >= maxAskedToCompare {
 		s.chooseBest()
 		return
 	}
+
 	for _, n := range e.askable() {
-		own, height := s.heightAt(n, s.lifetime), uint64(0)
-		for _, last := range c.seen { // a much lower one would let its sender choose how many blocks this peer fetches
-			if n.base <= last.Height && last.Height <= n.tip && own <= last.Height+s.lifetime {
-				height = max(height, last.Height)
-			}
-		}
-		if height = cmp.Or(height, own); n.snapshots && height > e.tip && !slices.Contains(c.asked, n.id) {
+		height := s.heightToCompare(n)
+		if n.snapshots && height > e.tip && !slices.Contains(c.asked, n.id) {
 			c.asked = append(c.asked, n.id)
 			e.requestSnapshot(now, n, pages{height: height})
 			return
 		}
 	}
+
+	// Nobody is left to ask, but further neighbours may connect.
 	if c.isConfirmed || !now.Before(c.waitUntil) {
 		s.chooseBest()
 	}
+}
+
+// heightToCompare returns the height of the summary to request from a neighbour: if possible, the greatest one of an earlier answer.
+func (s *snapshotSearch) heightToCompare(n *neighbour) (height uint64) {
+	own := s.heightAt(n, s.lifetime)
+	for _, last := range s.best.seen {
+		hasBlock := n.base <= last.Height && last.Height <= n.tip
+		isMuchLower := own > last.Height+s.lifetime // its sender would choose how many blocks this peer fetches
+		if hasBlock && !isMuchLower {
+			height = max(height, last.Height)
+		}
+	}
+	return cmp.Or(height, own)
 }

@@ -41,82 +41,69 @@ func (e *Engine) NextProgressed(from wire.PeerID, bytes int) {
 
 // restartWait gives push and pull another gapTimeout to close a small gap.
 func (e *Engine) restartWait(now time.Time) {
-	e.behindSince, e.otherBytes = now, 0
+	e.gapSince, e.otherBytes = now, 0
 	for _, n := range e.peers {
 		n.nextBytes = 0
 	}
 }
 
-// isProgressing reports whether push and pull have been fast enough for gapTimeout. The next block has a sole source if one neighbour has
-// sent three quarters of what has arrived.
+// isProgressing reports whether push and pull have been fast enough for gapTimeout.
 func (e *Engine) isProgressing() bool {
 	const seconds = int(gapTimeout / time.Second)
-	nextBytes, hasSole, hasOther := 0, false, false
+
+	nextBytes := 0
 	for _, n := range e.peers {
 		nextBytes += n.nextBytes
 	}
-	for _, n := range e.peers {
-		isSole := 4*n.nextBytes > 3*nextBytes
-		hasSole, hasOther = hasSole || isSole, hasOther || !isSole && n.tip > e.tip
+	if nextBytes >= minSoleRate*seconds {
+		return true
 	}
-	return nextBytes >= minSoleRate*seconds || e.otherBytes >= minRate*seconds && !(hasSole && hasOther)
+
+	// The next block has a sole source if one neighbour has sent three quarters of what has arrived.
+	isSole := func(n *neighbour) bool { return 4*n.nextBytes > 3*nextBytes }
+	couldCompete := func(n *neighbour) bool { return !isSole(n) && e.isAhead(n) }
+	if slices.ContainsFunc(e.peers, isSole) && slices.ContainsFunc(e.peers, couldCompete) {
+		return false
+	}
+	return e.otherBytes >= minRate*seconds
 }
 
-// askable returns the neighbours that can be asked: preferred ones, then others, and then those that have left a request unfinished or sent
-// a chain summary, which may be of no use. Within each group they take turns, also on a new connection. No answer earns a better place.
-func (e *Engine) askable() (order []*neighbour) {
-	for _, i := range e.rng.Perm(len(e.peers)) {
-		if n := e.peers[i]; n.canBeAsked() {
-			order = append(order, n)
-		}
-	}
-	rank := func(n *neighbour) int {
-		if i := slices.Index(e.unfinished, n.id); i >= 0 || !e.prefers(n) {
-			return i + 2
-		}
-		return 0
-	}
-	slices.SortStableFunc(order, func(a, b *neighbour) int { return cmp.Or(rank(a)-rank(b), a.past().endedAt.Compare(b.past().endedAt)) })
-	return order
-}
-
-// former returns the state of a neighbour at the end of its last connection, or the zero state. A new connection does not clear its record.
-func (e *Engine) former(p wire.PeerID) *neighbour {
-	if i := slices.IndexFunc(e.left, func(n *neighbour) bool { return n.id == p }); i >= 0 {
-		return e.left[i]
-	}
-	return &neighbour{}
-}
-
-// endTurn records whether a neighbour has finished a request. The list is short, so that strangers cannot keep a preferred neighbour last.
-func (e *Engine) endTurn(p wire.PeerID, isFinished bool) {
-	if e.unfinished = slices.DeleteFunc(e.unfinished, func(q wire.PeerID) bool { return q == p }); !isFinished {
-		e.unfinished = append(e.unfinished[max(len(e.unfinished)+1-maxRequests, 0):], p)
-	}
-}
-
-// checkHold makes a slow request a late one, if another neighbour can be asked. This peer's own link is the cause if more requests are slow
-// than neighbours may be faulty, or if the last block of another neighbour has taken half as long. Then the request is checked again after
-// maxHold. Nothing that a neighbour does excuses that neighbour.
+// checkHold makes a slow request a late one, if another neighbour can be asked and this peer's own link is not the cause. Otherwise the
+// request is checked again after maxHold. Nothing that a neighbour does excuses that neighbour.
 func (e *Engine) checkHold(now time.Time, r *request) {
 	r.checkAt = now.Add(maxHold)
-	hasOther, last := false, &neighbour{}
+
+	couldCompete := func(n *neighbour) bool { return n.canBeAsked() && (n.tip >= r.next || r.snapshot) }
+	if !slices.ContainsFunc(e.peers, couldCompete) {
+		return
+	}
+
+	var other history // of the other neighbour that has sent a block last
 	for _, n := range e.peers {
-		hasOther = hasOther || n.canBeAsked() && (n.tip >= r.next || r.snapshot)
-		if n.request != r && n.past().blockAt.After(last.past().blockAt) {
-			last = n
+		if n.request != r && n.past().blockAt.After(other.blockAt) {
+			other = n.past()
 		}
 	}
-	if hasOther && now.Sub(r.sent) >= 2*last.past().blockTook && e.arriving(now, maxHold) <= cmp.Or(e.faulty, 1) {
-		r.resumed = true // so that it remains late
-		e.markLate(now, r)
+	otherWasSlowToo := now.Sub(r.sent) < 2*other.blockTook
+	tooManyAreSlow := e.arriving(now, maxHold) > cmp.Or(e.faulty, 1)
+	if otherWasSlowToo || tooManyAreSlow {
+		return
 	}
+
+	r.resumed = true // so that it remains late
+	e.markLate(now, r)
 }
 
 // arriving returns the number of requests of a minimum age whose answers share the link. A late one counts while its chunks arrive.
 func (e *Engine) arriving(now time.Time, age time.Duration) (count int) {
 	for _, n := range e.peers {
-		if r := n.request; r != nil && now.Sub(r.sent) >= age && (!r.late || now.Sub(r.lastChunkAt) < max(maxHold, e.timeout)) {
+		r := n.request
+		if r == nil || now.Sub(r.sent) < age {
+			continue
+		}
+
+		hasRecentChunk := now.Sub(r.lastChunkAt) < max(maxHold, e.timeout)
+		if !r.late || hasRecentChunk {
 			count++
 		}
 	}

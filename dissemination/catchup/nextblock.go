@@ -25,7 +25,9 @@ func (e *Engine) FirstAvailable() uint64 {
 	if e.nextLost {
 		return e.claimedBase()
 	}
-	if slices.ContainsFunc(e.peers, func(n *neighbour) bool { return e.isAhead(n) && n.base <= e.tip+1 }) {
+
+	hasNextBlock := func(n *neighbour) bool { return e.isAhead(n) && n.base <= e.tip+1 }
+	if slices.ContainsFunc(e.peers, hasNextBlock) {
 		return 0
 	}
 	if lowest, lacking, preferred := e.lackingNextBlock(); 2*lacking > preferred {
@@ -55,8 +57,9 @@ func (e *Engine) claimedBase() uint64 {
 	if 2*lacking < ahead {
 		lowest = 0
 	}
+
 	for _, n := range e.peers {
-		if n.isUnadmitted && e.isAhead(n) && n.base > e.tip+1 {
+		if n.isUnadmitted && e.hasPrunedNextBlock(n) {
 			lowest = min(cmp.Or(lowest, n.base), n.base)
 		}
 	}
@@ -71,14 +74,17 @@ func (e *Engine) lackingNextBlock() (lowest uint64, lacking, preferred int) {
 			continue
 		}
 		preferred++
-		if n.tip > e.tip && n.base > e.tip+1 {
-			lowest, lacking = min(cmp.Or(lowest, n.base), n.base), lacking+1
+		if e.hasPrunedNextBlock(n) {
+			lacking++
+			lowest = min(cmp.Or(lowest, n.base), n.base)
 		}
 	}
 	return lowest, lacking, preferred
 }
 
 func (e *Engine) isAhead(n *neighbour) bool { return n.tip > e.tip }
+
+func (e *Engine) hasPrunedNextBlock(n *neighbour) bool { return e.isAhead(n) && n.base > e.tip+1 }
 
 // watchNextBlock measures for how long the next block has been out of reach.
 func (e *Engine) watchNextBlock(now time.Time) {

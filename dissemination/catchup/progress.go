@@ -36,33 +36,63 @@ type Progress struct {
 
 // Progress returns how far this peer has caught up.
 func (e *Engine) Progress() Progress {
-	p := Progress{Target: e.target, Claimed: e.claimed, Confirmed: e.confirmed, NextBlockLost: e.nextLost, BackfillStalled: e.stalled}
-	p.Behind = e.standing.isBehind
-	p.Uncorroborated = e.nextLost && !e.most(e.isAhead)
-	if s := e.snapshot; s != nil && (s.complete || s.waiting && (!s.isNewBase || e.most(e.isAhead))) {
-		p.Joining, p.Snapshot, p.Installing = true, s.requested, s.complete
+	p := Progress{
+		Target:          e.target,
+		Claimed:         e.claimed,
+		Confirmed:       e.confirmed,
+		Behind:          e.standing.isBehind,
+		NextBlockLost:   e.nextLost,
+		Uncorroborated:  e.nextLost && !e.most(e.isAhead),
+		BackfillStalled: e.stalled,
+	}
+
+	if e.isJoining() {
+		p.Joining = true
+		p.Snapshot = e.snapshot.requested
+		p.Installing = e.snapshot.complete
 	}
 	return p
+}
+
+// isJoining is Progress.Joining.
+func (e *Engine) isJoining() bool {
+	switch s := e.snapshot; {
+	case s == nil:
+		return false
+	case s.complete:
+		return true
+	case s.isNewBase: // a minority may have begun the search
+		return s.waiting && e.most(e.isAhead)
+	default:
+		return s.waiting
+	}
 }
 
 // updateTarget evaluates the neighbours' heights. It returns the greatest height of this peer and of the neighbours that can be asked
 // for blocks.
 func (e *Engine) updateTarget() (best uint64) {
-	e.idle, e.target, e.claimed = true, 0, 0
+	e.idle = true
+	e.target, e.claimed, e.confirmed = 0, 0, 0
 	for _, n := range e.peers {
-		if n.answers() && n.tip > e.tip {
-			e.claimed = max(e.claimed, n.tip)
-			if e.hasNextBlocks(n) {
-				e.target = max(e.target, n.tip)
-			}
+		e.idle = e.idle && n.canBeAsked()
+		if !n.answers() || !e.isAhead(n) {
+			continue
 		}
-		e.idle = e.idle && n.request == nil && n.past().penaltyUntil.IsZero()
+
+		e.claimed = max(e.claimed, n.tip)
+		if e.hasNextBlocks(n) {
+			e.target = max(e.target, n.tip)
+		}
 	}
 	best = max(e.tip, e.target)
-	if e.claimed > e.target && e.most(func(n *neighbour) bool { return n.tip > e.tip && !e.hasNextBlocks(n) }) {
+
+	// No request can refute the height of a neighbour that has pruned the next blocks, so it takes a majority of them.
+	hasPruned := func(n *neighbour) bool { return e.isAhead(n) && !e.hasNextBlocks(n) }
+	if e.claimed > e.target && e.most(hasPruned) {
 		e.target = e.claimed
 	}
-	if e.confirmed = 0; e.target > 0 && e.most(e.isAhead) {
+
+	if e.target > 0 && e.most(e.isAhead) {
 		e.confirmed = min(e.target, e.medianTip())
 	}
 	return best
@@ -80,7 +110,9 @@ func (e *Engine) medianTip() uint64 {
 
 // hasNextBlocks reports whether a neighbour claims to have blocks that this peer would request now.
 func (e *Engine) hasNextBlocks(n *neighbour) bool {
-	return n.base <= min(n.tip, e.tip+e.window()) && (e.unsettledFrom == 0 || n.base < e.unsettledFrom)
+	reachesWindow := n.base <= min(n.tip, e.tip+e.window())
+	canBeChecked := e.unsettledFrom == 0 || n.base < e.unsettledFrom
+	return reachesWindow && canBeChecked
 }
 
 // counted yields the neighbours that pass a filter. If any of them is preferred, it yields only preferred ones, so that unknown peers cannot
@@ -89,7 +121,8 @@ func (e *Engine) counted(pass func(*neighbour) bool) iter.Seq[*neighbour] {
 	return func(yield func(*neighbour) bool) {
 		hasPreferred := slices.ContainsFunc(e.peers, func(n *neighbour) bool { return pass(n) && e.prefers(n) })
 		for _, n := range e.peers {
-			if pass(n) && (!hasPreferred || e.prefers(n)) && !yield(n) {
+			counts := pass(n) && (!hasPreferred || e.prefers(n))
+			if counts && !yield(n) {
 				return
 			}
 		}
@@ -100,7 +133,8 @@ func (e *Engine) counted(pass func(*neighbour) bool) iter.Seq[*neighbour] {
 func (e *Engine) most(holds func(*neighbour) bool) bool {
 	count, holding := 0, 0
 	for n := range e.counted(func(*neighbour) bool { return true }) {
-		if count++; holds(n) {
+		count++
+		if holds(n) {
 			holding++
 		}
 	}

@@ -101,19 +101,22 @@ func (e *Engine) OnSnapshot(now time.Time, from wire.PeerID, requestID uint32, a
 
 // keepPages is called at the end of an answer with a valid page. The neighbour gives way after maxHold, so that short pages cannot keep the turn.
 func (n *neighbour) keepPages(now time.Time, r *request) {
-	if r.pages.delay += now.Sub(r.sent) - slowLinkTime(r.bytes); r.pages.delay > maxHold {
+	r.pages.delay += now.Sub(r.sent) - slowLinkTime(r.bytes)
+	if r.pages.delay > maxHold {
 		n.penalize(now, minPenalty)
-	} else {
-		n.note().pages = r.pages
+		return
 	}
+	n.note().pages = r.pages
 }
 
 // acceptPage records a valid page of a chain summary, and returns its sender. It returns nil if the page is not expected.
 func (e *Engine) acceptPage(now time.Time, from wire.PeerID, requestID uint32) *neighbour {
-	s, n := e.snapshot, e.peer(from)
-	if s == nil || s.complete || n == nil || n.request == nil || !n.request.expects(requestID, n.request.to) {
+	n := e.answerer(from, requestID)
+	isSearching := e.snapshot != nil && !e.snapshot.complete
+	if !isSearching || n == nil || !n.request.expects(n.request.to) {
 		return nil
 	}
+
 	n.request.next++
 	n.note().penalty = 0
 	e.extendRequest(now, n.request, 0)
@@ -144,11 +147,16 @@ func (e *Engine) stepSnapshot(now time.Time) bool {
 	if s == nil {
 		return false
 	}
-	hasBegun := e.tip > 0 && !s.isNewBase || s.isNewBase && s.complete && e.tip >= s.requested
+
+	hasBegun := e.tip > 0
+	if s.isNewBase {
+		hasBegun = s.complete && e.tip >= s.requested
+	}
 	if hasBegun {
 		e.snapshot = nil
 		return false
 	}
+
 	s.waiting = s.complete || e.searchSnapshot(now, s)
 	return s.excludesRanges()
 }
@@ -162,28 +170,37 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 	if e.awaitsPage() {
 		return true
 	}
-	if i := slices.IndexFunc(e.peers, func(n *neighbour) bool { return n.past().pages.search == s && n.canBeAsked() }); i >= 0 {
-		e.requestSnapshot(now, e.peers[i], e.peers[i].past().pages)
-		return true
+
+	// What has begun goes first: a neighbour's further pages, and then the comparison.
+	for _, n := range e.peers {
+		if n.past().pages.search == s && n.canBeAsked() {
+			e.requestSnapshot(now, n, n.past().pages)
+			return true
+		}
 	}
 	if s.best != nil {
 		e.compare(now, s)
 		return true
 	}
+
 	if !s.isNewBase && !e.needsSnapshot() {
 		s.since = time.Time{}
 		return false
 	}
+
+	// A source that does not suffice is asked only after snapshotWait.
 	if s.since.IsZero() {
 		s.since = now
 	}
 	mayWait := now.Before(s.since.Add(snapshotWait))
-	if n := e.snapshotSource(); n != nil && (s.suffices(n) || !mayWait) {
-		s.since = time.Time{}
-		e.requestSnapshot(now, n, pages{height: s.heightAt(n, s.lifetime)})
-		return true
+	n := e.snapshotSource()
+	if n == nil || (mayWait && !s.suffices(n)) {
+		return mayWait
 	}
-	return mayWait
+
+	s.since = time.Time{}
+	e.requestSnapshot(now, n, pages{height: s.heightAt(n, s.lifetime)})
+	return true
 }
 
 // suffices reports whether a neighbour can send the transaction IDs below its chain summary, or lifetime blocks above it.
@@ -195,9 +212,6 @@ func (s *snapshotSearch) suffices(n *neighbour) bool {
 func (e *Engine) awaitsPage() bool {
 	return slices.ContainsFunc(e.peers, func(n *neighbour) bool { return n.request != nil && n.request.snapshot && !n.request.late })
 }
-
-// canBeAsked reports whether the neighbour has neither a request nor a penalty.
-func (n *neighbour) canBeAsked() bool { return n.request == nil && n.past().penaltyUntil.IsZero() }
 
 // needsSnapshot reports whether the neighbours' chains are so long that a chain summary saves at least half of the blocks, or
 // whether no neighbour has the first block.
@@ -212,7 +226,9 @@ func (e *Engine) needsSnapshot() bool {
 			firstBlock = n.base
 		}
 	}
-	return longest > 2*e.snapshot.lifetime && e.snapshot.maxHeight > 0 || firstBlock > 1
+
+	savesHalf := longest > 2*e.snapshot.lifetime && e.snapshot.maxHeight > 0
+	return savesHalf || firstBlock > 1
 }
 
 // snapshotSource returns the neighbour to ask for a chain summary, or nil. It chooses at random, but preferred neighbours come first,
@@ -220,7 +236,9 @@ func (e *Engine) needsSnapshot() bool {
 func (e *Engine) snapshotSource() (best *neighbour) {
 	s := e.snapshot
 	for _, n := range e.askable() {
-		if n.snapshots && s.heightAt(n, s.lifetime) > e.tip && (best == nil || s.suffices(n) && !s.suffices(best)) {
+		canSend := n.snapshots && s.heightAt(n, s.lifetime) > e.tip
+		isBetter := best == nil || (s.suffices(n) && !s.suffices(best))
+		if canSend && isBetter {
 			best = n
 		}
 	}
@@ -230,7 +248,11 @@ func (e *Engine) snapshotSource() (best *neighbour) {
 // requestSnapshot requests the page that follows some pages.
 func (e *Engine) requestSnapshot(now time.Time, n *neighbour, p pages) {
 	e.send(now, n, &message.GetRange{From: p.after + 1, Upto: p.height, MaxBytes: MaxSnapshotPage, Snapshot: true})
-	e.snapshot.requested, n.note().pages, n.request.pages = p.height, pages{}, pages{height: p.height, delay: p.delay}
+	e.snapshot.requested = p.height
+
+	// The request takes the pages from the neighbour.
+	n.note().pages = pages{}
+	n.request.pages = pages{height: p.height, delay: p.delay}
 }
 
 // MaxSnapshotPage is the requested size of the closing blocks in an answer. They may take twice as much.

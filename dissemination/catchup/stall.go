@@ -42,23 +42,32 @@ func (e *Engine) checkStall(now time.Time) {
 			n.record = untested
 		}
 	}
+
 	b := e.backfill
-	if b == nil || b.waitingSince.IsZero() || now.Before(e.patienceEnds(b.waitingSince, backfillPatience)) {
+	isWaiting := b != nil && !b.waitingSince.IsZero()
+	if !isWaiting || now.Before(e.patienceEnds(b.waitingSince, backfillPatience)) {
 		return
 	}
-	e.backfill, e.stalled = nil, true
-	if b.onlyIDs { // the ledger has set this goal, and no claim
-		return
+
+	e.backfill = nil
+	e.stalled = true
+	if !b.onlyIDs { // otherwise the ledger has set the goal, and no claim
+		e.doubtClaims(now, max(b.snapshot, b.tip+1))
 	}
+}
+
+// doubtClaims records which neighbours claim a block that nobody has sent.
+func (e *Engine) doubtClaims(now time.Time, height uint64) {
 	if e.doubtUntil.IsZero() {
 		e.doubtUntil = now.Add(doubtTime)
 	}
-	needed := max(b.snapshot, b.tip+1)
+
 	for _, n := range e.peers {
-		if n.base <= needed {
+		if n.base <= height {
 			n.record = refuted
+		} else if n.record == untested {
+			n.record = credible
 		}
-		n.record = max(n.record, credible)
 	}
 }
 

@@ -42,6 +42,16 @@ func openOnlyPeer(t *testing.T) (*node.Node, node.Config) {
 	return n, cfg
 }
 
+// submitOne returns nil if the node acknowledges a transaction. It gives a refusal instead of an error if its application has
+// noticed a lost home before its journal.
+func submitOne(ctx context.Context, n *node.Node, sender sig.Key) error {
+	verdicts, err := n.Submit(ctx, []*block.Tx{n.NewTx(sender, []byte("payload"))})
+	if err != nil {
+		return err
+	}
+	return verdicts[0].Err
+}
+
 // entriesBelow returns the modification time of each file and directory.
 func entriesBelow(dir string) map[string]int64 {
 	entries := map[string]int64{}
@@ -88,10 +98,7 @@ func TestNodeWithAReplacedHomeEndsAndTouchesNothing(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- n.Run(ctx) }()
 
-			submit := func() error {
-				_, err := n.Submit(ctx, []*block.Tx{n.NewTx(cfg.Key, []byte("payload"))})
-				return err
-			}
+			submit := func() error { return submitOne(ctx, n, cfg.Key) }
 			testkit.WaitNoError(t, "the node accepts a transaction", submit)
 			testkit.Wait(t, "the node has a block", func() bool { return n.Tip().Height > 0 })
 
@@ -152,7 +159,7 @@ func TestNodeWithAnEmptiedJournalAcknowledgesNothing(t *testing.T) {
 	for _, entry := range testkit.Must(os.ReadDir(dir)) {
 		testkit.NoError(t, os.Remove(filepath.Join(dir, entry.Name())))
 	}
-	if _, err := n.Submit(t.Context(), []*block.Tx{n.NewTx(cfg.Key, []byte("payload"))}); err == nil {
+	if submitOne(t.Context(), n, cfg.Key) == nil {
 		t.Fatal("the node has acknowledged a transaction")
 	}
 	if err := <-ended; !errors.Is(err, diskwatch.ErrLost) {

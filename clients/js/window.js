@@ -78,6 +78,9 @@ export class Window {
    * @param {Slot} slot
    */
   leave(slot) {
+    const isLastRefused = !slot.hasRoom && this.#refused.size === 0;
+    if (isLastRefused) this.#limit = maxWindow; // otherwise only a commit would end the others' wait
+
     this.#release(slot);
     if (slot.hasProgressed) this.#limit = Math.min(this.#limit + slot.cost, maxWindow);
     else this.#dismissOverdue();

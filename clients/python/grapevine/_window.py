@@ -60,6 +60,10 @@ class Window:
         would spend a patience of its own on the same outage.
         """
         with self._lock:
+            is_last_refused = slot in self._refused and len(self._refused) == 1
+            if is_last_refused:  # otherwise only a commit would end the others' wait
+                self._limit = _MAX_WINDOW
+
             has_begun = slot not in self._fresh
             self._fresh.pop(slot, None)
             self._refused.pop(slot, None)

@@ -79,6 +79,11 @@ func (s *Slot) Leave() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
+	isLastRefused := !s.hasRoom && w.refused.Len() == 0
+	if isLastRefused { // otherwise only a commit would end the others' wait
+		w.limit = maxWindow
+	}
+
 	s.release()
 	if s.hasProgressed {
 		w.limit = min(w.limit+s.cost, maxWindow)

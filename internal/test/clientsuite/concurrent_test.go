@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"grapevine/api"
 	"grapevine/api/apipb"
@@ -107,6 +108,37 @@ func (s *submitter) fewRetries() {
 	if retried > 2 {
 		s.Errorf("%d calls have retried before any commit, want only the 2 of the smallest window", retried)
 	}
+}
+
+// behindRefusedCall begins a call while a refused one waits for room. A pending one fills the smallest window until both have ended.
+func (s *submitter) behindRefusedCall() {
+	s.patience = 0.4
+	large := strings.Repeat("x", 256<<10)
+	var isPending atomic.Bool
+	ended := make(chan struct{})
+	s.connect(func(x exchange, txs []*block.Tx) bool {
+		if !hasValues(txs, large) {
+			x.answerWith(txs, fullVerdict, fullVerdict)
+			return true
+		}
+		isPending.Store(true)
+		<-ended
+		return false
+	})
+
+	held, payloads := s.payloads(large)[0], s.payloads("first", "second")
+	var pending, refused sync.WaitGroup
+	defer pending.Wait()
+	defer close(ended)
+	pending.Go(func() { s.check(held, s.call(request{Call: "submit", Payload: held}), "ok", "NoResult") })
+	testkit.Wait(s.T, "the large call is pending", isPending.Load)
+
+	for _, payload := range payloads {
+		// On a slow machine the second call may be overdue, and so remain unsent.
+		refused.Go(func() { s.check(payload, s.call(request{Call: "submit", Payload: payload}), "Refused", "Error") })
+		time.Sleep(seconds(s.patience / 2))
+	}
+	refused.Wait()
 }
 
 // renewedPatience refuses one call for longer than the patience, first while others succeed, and then while none does.

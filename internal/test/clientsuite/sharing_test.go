@@ -314,6 +314,7 @@ func TestLargeRequestsWithSeveralTransactions(t *testing.T) {
 			"a refusal waits for no commit":         (*submitter).promptRefusal,
 			"an older peer gets no new field":       (*submitter).olderPeer,
 			"few calls retry at a busy peer":        (*submitter).fewRetries,
+			"a call behind a refused one ends too":  (*submitter).behindRefusedCall,
 			"an interrupted list has its outcomes":  (*submitter).interruptedList,
 			"late results are requested together":   (*submitter).lateResults,
 		} {

@@ -92,7 +92,7 @@ func BenchmarkInventory100000(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				p.InventoryBefore(testKey, by, 0, ^uint64(0), 8192)
+				p.Oldest(testKey, by, 8192)
 			}
 		})
 	}

@@ -2,6 +2,8 @@ package mempool
 
 import (
 	"context"
+	"math"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -62,7 +64,7 @@ func (p *Pool) BySalted(key block.SipKey, hashes []uint64, maxBytes int) []*bloc
 
 // Inventory is InventoryBefore for all available transactions.
 //
-// Deprecated: use InventoryBefore.
+// Deprecated: use Oldest.
 func (p *Pool) Inventory(key block.SipKey, low, high uint64, limit int) (hashes []uint64, covered uint64) {
 	return p.InventoryBefore(key, time.Time{}, low, high, limit)
 }
@@ -79,4 +81,19 @@ func (p *Pool) Wanted(limit int) []block.ID {
 		return nil
 	}
 	return p.wanted.take(min(limit, p.cfg.MaxTxs-len(p.table.entries)))
+}
+
+// InventoryBefore returns the salted hashes (key.Sum64) of the available transactions that were received at the time by or
+// earlier, and whose hashes are between low and high, both inclusive, in ascending order. If by is the zero time, it considers all
+// available transactions. It returns at most limit hashes, and omits the highest ones. The result covered is the hash up to
+// which the list is complete: it is the last hash in the list if some were omitted, and high otherwise.
+//
+// Deprecated: use Oldest. A range of hashes has a random part of each sender's transactions, most of which wait for the rest.
+func (p *Pool) InventoryBefore(key block.SipKey, by time.Time, low, high uint64, limit int) (hashes []uint64, covered uint64) {
+	limit = max(limit, 1)
+	hashes = slices.DeleteFunc(p.Oldest(key, by, math.MaxInt), func(h uint64) bool { return h < low || h > high })
+	if len(hashes) <= limit {
+		return hashes, high
+	}
+	return hashes[:limit], hashes[limit-1]
 }

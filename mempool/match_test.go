@@ -164,3 +164,19 @@ func TestBySaltedHashInTurnsTakesTurnsAndKeepsASendersOrder(t *testing.T) {
 		t.Errorf("the order is %q", got)
 	}
 }
+
+func TestOldestListsTheFirstTransactionsOfEachSource(t *testing.T) {
+	p, key := mustOpen(t, Config{}), block.SipKey{K0: 1}
+	flood, own := run(1, 50), run(2, 5)
+	wantAll(t, p.OfferUnchecked(t0, "flooder", flood, func(txs []*block.Tx) []error { return make([]error, len(txs)) }), Accepted)
+	mustSubmit(t, p, t0, own...)
+
+	var want []uint64
+	for _, tx := range slices.Concat(flood[:3], own[:3]) {
+		want = append(want, key.Sum64(tx.ID()))
+	}
+	slices.Sort(want)
+	if got := p.Oldest(key, t0, len(want)); !slices.Equal(got, want) {
+		t.Errorf("the inventory is %x, want %x", got, want)
+	}
+}

@@ -103,3 +103,10 @@ func (p *Pool) missingPredecessors(txs []*block.Tx) (ids []block.ID) {
 	}
 	return ids
 }
+
+// Waiting returns the number of transactions that wait for their predecessors.
+func (p *Pool) Waiting() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.waiting.Len()
+}

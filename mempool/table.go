@@ -38,12 +38,11 @@ type txTable struct {
 	turns   uint64 // the number of batches that have been watched
 }
 
-// availableTx has the transaction, its ID and its time of arrival beside the pointer to the entry. So a loop over up to 100,000
+// availableTx has the transaction and its ID beside the pointer to the entry. So a loop over up to 100,000
 // entries reads contiguous memory, and avoids a cache miss for each entry.
 type availableTx struct {
-	id            block.ID
-	tx            *block.Tx
-	receivedNanos int64 // entry.receivedAt in nanoseconds since 1970
+	id block.ID
+	tx *block.Tx
 	*entry
 }
 
@@ -231,7 +230,7 @@ func (s *txTable) insert(e *entry, from string) {
 // makeAvailable makes an entry available.
 func (s *txTable) makeAvailable(e *entry) {
 	e.index = len(s.available)
-	s.available = append(s.available, availableTx{e.tx.ID(), e.tx, e.receivedAt.UnixNano(), e})
+	s.available = append(s.available, availableTx{e.tx.ID(), e.tx, e})
 	s.availableBytes += e.tx.Size()
 	s.arrival.append(e)
 	e.sender.available.append(e)

@@ -56,13 +56,13 @@ type RequestTxs struct {
 	Hashes []uint64 // ascending
 }
 
-// SendInventory makes the driver send a peer the inventory of this pool. The inventory begins at the hash Low and has
-// as many hashes as fit into a message. The driver then calls InventorySent, or Skip.
+// SendInventory makes the driver send a peer the inventory of this pool. It has as many of the oldest transactions
+// as fit into a message. A driver that sends none calls Skip.
 type SendInventory struct {
 	To    wire.PeerID
 	Salt  block.SipKey
-	Low   uint64
-	First bool // the peer is a new neighbour, to which no transactions are in flight yet
+	Low   uint64 // zero, unless the driver calls InventorySent
+	First bool   // the peer is a new neighbour, to which no transactions are in flight yet
 }
 
 // Stats counts what the Reconciler has done.
@@ -175,7 +175,7 @@ func (r *Reconciler) CompareWith(now time.Time, p wire.PeerID) {
 
 // startExchange begins an exchange with a neighbour. First is set for a new neighbour.
 func (r *Reconciler) startExchange(now time.Time, p wire.PeerID, first bool) {
-	x := &exchange{peer: p, first: first, salt: block.SipKey{K0: r.rng.Uint64(), K1: r.rng.Uint64()}}
+	x := &exchange{peer: p, first: first, covered: math.MaxUint64, salt: block.SipKey{K0: r.rng.Uint64(), K1: r.rng.Uint64()}}
 	r.exchanges = append(r.exchanges, x)
 	r.sendInventory(now, x, 0)
 }
@@ -202,7 +202,9 @@ func (r *Reconciler) exchangeWith(p wire.PeerID) *exchange {
 // Skip ends an exchange whose inventory the driver does not send.
 func (r *Reconciler) Skip(p wire.PeerID) { r.endExchange(p) }
 
-// InventorySent records the highest hash that the last inventory covered.
+// InventorySent records the highest hash that the last inventory covered. The next one begins above it.
+//
+// Deprecated: list the oldest transactions, and not a range of hashes.
 func (r *Reconciler) InventorySent(p wire.PeerID, covered uint64) {
 	if x := r.exchangeWith(p); x != nil {
 		x.covered = covered

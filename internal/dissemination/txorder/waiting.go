@@ -80,6 +80,9 @@ func MustWait(t *block.Tx, isKnown func(block.ID) bool) bool {
 // Has reports whether any copy of a transaction waits.
 func (w *Waiting[T]) Has(id block.ID) bool { return w.byID[id] != nil }
 
+// Len returns the number of transactions that wait.
+func (w *Waiting[T]) Len() int { return len(w.byID) }
+
 // All yields each waiting transaction once, in no order.
 func (w *Waiting[T]) All() iter.Seq[*block.Tx] {
 	return func(yield func(*block.Tx) bool) {

@@ -84,6 +84,9 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		m.core.SetOldest(m.cfg.Pool.OldestEligible(state.Tip.Height + 1))
 	}
 	m.core.SetPending(watched)
+	if m.cfg.IsCongested != nil {
+		m.core.SetCongested(m.cfg.IsCongested())
+	}
 	canCheck := m.cfg.CanCheck() == nil
 	m.core.SetCanCheck(canCheck)
 

@@ -36,6 +36,20 @@ func TestSoakOneMemberSubmitsOverLossyLinks(t *testing.T) {
 	testkit.AtMost(t, "p99", s.p99, 2*time.Second)
 }
 
+// The uplink carries the file in 4 s. If the origin answers the requests for slices that still queue there, it takes over 20 s.
+func TestLargeImportPassesANarrowUplinkOnce(t *testing.T) {
+	c := &consortium{
+		seconds: 1, clients: []client{{peer: 6, txs: 125, every: time.Second, size: bytesEach(8000)}},
+		change: func(s *scenario.Scenario) {
+			s.Peers, s.Classes = 7, []scenario.Class{{Name: "narrow", Peers: []int{6}, Link: scenario.Link{Up: 2e6}}}
+		},
+	}
+	s := c.serviceAt(c.play(t), 6, 0)
+	t.Log(s)
+	testkit.AtLeast(t, "accepted transactions", s.total, 125)
+	testkit.AtMost(t, "p99", s.p99, 6*time.Second)
+}
+
 // The first leader, peer 2, uploads 5 Mbit/s, and the other orderers 50. The load is 4 Mbit/s.
 func TestSoakSlowLeaderSlowsNoNetwork(t *testing.T) {
 	c := &consortium{

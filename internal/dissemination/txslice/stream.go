@@ -165,23 +165,41 @@ func (c *Core) forgetStreamsUntil(cutoff time.Time) {
 	maps.DeleteFunc(c.byOrigin, func(_ uint64, s *stream) bool { return isOver(s) })
 }
 
+// way names the batches of an origin that one neighbour delivers.
+type way struct{ origin, from wire.PeerID }
+
+func (b *Batch) way() way { return way{b.Origin, b.From} }
+
 // charge adds to the memory of a batch, and reports whether its neighbour's share has room for that.
 func (c *Core) charge(b *heldBatch, bytes int) bool {
-	if c.heldFor[b.From]+bytes > maxHeldBytes-c.heldBytes {
+	room := maxHeldBytes - c.heldBytes - c.heldFor[b.From]
+
+	// The origins share a hub's room by the same rule, so that a faulty edge does not take it from the others.
+	if b.From != b.Origin {
+		room -= c.heldOn[b.way()]
+	}
+	if bytes > room {
 		return false
 	}
-	b.cost += bytes
-	c.heldFor[b.From] += bytes
-	c.heldBytes += bytes
+
+	c.addCost(b, bytes)
 	return true
 }
 
 // free undoes the charges for a batch.
-func (c *Core) free(b *heldBatch) {
-	c.heldBytes -= b.cost
-	c.heldFor[b.From] -= b.cost
-	b.cost = 0
-	if c.heldFor[b.From] == 0 {
-		delete(c.heldFor, b.From)
+func (c *Core) free(b *heldBatch) { c.addCost(b, -b.cost) }
+
+func (c *Core) addCost(b *heldBatch, bytes int) {
+	b.cost += bytes
+	c.heldBytes += bytes
+	addTo(c.heldFor, b.From, bytes)
+	addTo(c.heldOn, b.way(), bytes)
+}
+
+// addTo changes a sum in a map that has no zeros.
+func addTo[K comparable](sums map[K]int, key K, amount int) {
+	sums[key] += amount
+	if sums[key] == 0 {
+		delete(sums, key)
 	}
 }

@@ -53,13 +53,14 @@ type Core struct {
 	recent   [recentBlocks]block.Tip              // the last blocks of the ledger, by their heights modulo the length
 
 	// These decide when a leader proposes, how much, and when it is replaced.
-	term    term       // the present leader's run of blocks
-	pace    pace       // how long blocks take, which sets the round's time-out
-	window  window     // the limit on a block's size that keeps it within that time-out
-	overlap overlap    // a proposal for the height after the next block
-	watched Pending    // the transactions that the leader has to include in time
-	backlog backlog    // for how long blocks have left transactions waiting
-	handed  []handOver // the last batch of watched transactions that was sent to each orderer, by its index
+	term        term       // the present leader's run of blocks
+	pace        pace       // how long blocks take, which sets the round's time-out
+	window      window     // the limit on a block's size that keeps it within that time-out
+	overlap     overlap    // a proposal for the height after the next block
+	watched     Pending    // the transactions that the leader has to include in time
+	backlog     backlog    // for how long blocks have left transactions waiting
+	isCongested bool       // see SetCongested
+	handed      []handOver // the last batch of watched transactions that was sent to each orderer, by its index
 
 	loadedUntil time.Time // see noteLoad
 

@@ -16,6 +16,8 @@ const (
 	MaxWatchedBytes = 60 << 10
 	// promptAfter is how long a busy orderer waits for a proposal before it hands its transaction to the leader.
 	promptAfter = 250 * time.Millisecond
+	// congestionDelay is how much later it hands a batch over while the links are congested. A block waits as long for its slices.
+	congestionDelay = 4 * time.Second
 	// shareInterval is how long a transaction waits before pools are compared, and the interval of the comparisons.
 	shareInterval = 500 * time.Millisecond
 )
@@ -62,6 +64,9 @@ func (c *Core) HandOverOmits(to, producer block.PublicKey) bool {
 // SetPending reports the batch to watch. It should stay the same until all of it is committed.
 func (c *Core) SetPending(watched Pending) { c.watched = watched }
 
+// SetCongested reports whether transactions queue on the links.
+func (c *Core) SetCongested(isCongested bool) { c.isCongested = isCongested }
+
 // hasPending reports whether this orderer waits for a transaction to be committed.
 func (c *Core) hasPending() bool { return !c.watched.Arrival.IsZero() && !c.state.Frozen }
 
@@ -75,14 +80,21 @@ func (c *Core) handOverAt(to int) time.Time {
 		return time.Time{}
 	}
 
-	// The other followers get it too, but later, since it takes f+1 complaints to replace the leader.
-	if to != leader {
-		return later(c.watched.Arrival, last.at).Add(c.Timeout())
+	// On congested links the batch is probably on its way, and a copy would only lengthen the queues.
+	arrival, prompt := c.watched.Arrival, promptAfter
+	if c.isCongested {
+		arrival = arrival.Add(congestionDelay)
+		prompt = max(prompt, c.Timeout()/2)
 	}
 
-	at := c.watched.Arrival.Add(c.Timeout() / 2)
+	// The other followers get it too, but later, since it takes f+1 complaints to replace the leader.
+	if to != leader {
+		return later(arrival, last.at).Add(c.Timeout())
+	}
+
+	at := arrival.Add(c.Timeout() / 2)
 	if c.offer() == nil { // the leader may have nothing to propose
-		return earlier(c.instance.since.Add(promptAfter), at)
+		return earlier(c.instance.since.Add(prompt), at)
 	}
 	return at
 }

@@ -82,3 +82,27 @@ func TestLeastIntervalExcusesNeitherSilenceNorCensorship(t *testing.T) {
 		t.Errorf("the follower complains of a censor after %v, want %v", got, want)
 	}
 }
+
+func TestCongestionDelaysTheHandOverAndTheComplaint(t *testing.T) {
+	keys, start := []block.PublicKey{{1}, {2}, {3}, {4}}, time.Unix(1e9, 0)
+	set, parent := Set{Start: block.ID{9}, Orderers: keys}, Parent{Tip: block.Tip{ID: block.ID{9}}, Producer: keys[0]}
+	c := New(start, Config{Self: keys[2], Timeout: time.Second}, set, parent, &State{})
+	c.SetCongested(true)
+
+	var waited, handedAfter time.Duration
+	for c.term.wishes[c.self] == 0 && waited < time.Minute {
+		waited += 100 * time.Millisecond
+		parent.Height++
+		c.Appended(start.Add(waited), set, parent)
+		c.SetPending(Pending{block.ID{1}, start})
+		c.Step(start.Add(waited))
+		for _, e := range c.Effects() {
+			if e == (HandOver{keys[0]}) {
+				handedAfter = waited
+			}
+		}
+	}
+	if handedAfter != 4500*time.Millisecond || waited != 6*time.Second {
+		t.Errorf("the follower has handed its batch over after %v, and complained after %v", handedAfter, waited)
+	}
+}

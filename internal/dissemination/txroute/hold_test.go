@@ -1,0 +1,68 @@
+package txroute
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// slicesSent lets the pacer finish, and returns the slices that have left.
+func (o *meshOrigin) slicesSent() (list []Send) {
+	o.now = o.now.Add(delay)
+	o.step()
+	for _, x := range o.Effects() {
+		if s, ok := x.(Send); ok && s.Msg.Kind() == "slice" {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+func (o *meshOrigin) fillQueues(names string, bytes int) {
+	for _, name := range names {
+		o.queued[wire.PeerID(name)] = bytes
+	}
+}
+
+func TestOriginCopiesNoSliceThatStillQueues(t *testing.T) {
+	for queued, wantCopies := range map[int]int{0: 1, 5000: 0} {
+		o := newMeshOrigin("")
+		o.submit(50_000)
+		first := o.slicesSent()[0].Msg.(*message.Slice)
+		o.fillQueues(meshNeighbours, queued)
+
+		o.now = o.now.Add(time.Second / 4)
+		o.OnSliceMessage(o.now, "A", &message.GetSlices{Numbers: []uint64{first.Number}})
+		if copies := len(o.slicesSent()); copies != wantCopies {
+			t.Errorf("with queues of %d bytes the origin sends %d copies, want %d", queued, copies, wantCopies)
+		}
+	}
+}
+
+func TestSilentNeighboursAreNoRelaysEvenIfTheyAreMost(t *testing.T) {
+	o := newMeshOrigin("")
+	o.fillQueues("efghij", maxQueued)
+	o.submit(50_000)
+	o.now = o.now.Add(time.Second)
+	o.step()
+
+	sent := o.slicesSent()
+	if len(sent) == 0 || slices.ContainsFunc(sent, func(s Send) bool { return o.queued[s.To[0]] > 0 }) {
+		t.Errorf("the origin has sent %v, want slices for the other relays", sent)
+	}
+}
+
+func TestDroppedReportIsRepeated(t *testing.T) {
+	o := newMeshOrigin("")
+	o.SetKnownMembers(o.now, len(meshNeighbours)+1)
+	o.Effects()
+
+	o.Dropped("c", &message.Relaying{})
+	o.SetKnownMembers(o.now, len(meshNeighbours)+1)
+	if kinds := o.kindsTo("c"); kinds != "relaying" {
+		t.Errorf("the neighbour gets %q", kinds)
+	}
+}

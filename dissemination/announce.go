@@ -111,7 +111,7 @@ func (v *chainView) loadCommitted(h *block.SignedHeader) bool {
 // handleAnnounce passes a verified announcement to the core. First means that the header is new.
 func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool) {
 	if first && l.cfg.Ledger.State().Rules().IsOrderer(m.Header.Producer) { // a block may have removed it since the header's check
-		l.noteSigned(now, &m.Header.Header)
+		l.noteSigned(&m.Header.Header)
 	}
 	isNew, isReplaced := !l.blocks.isAnnounced(m.Block.ID), l.core.ReplacesShards(from, m)
 	if isNew && !first || (isNew || isReplaced) && !l.admit(now, from, m) { // the former: the block was forgotten after its header was verified
@@ -141,13 +141,12 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 }
 
 // noteSigned records a verified header that this peer does not have.
-func (l *loop) noteSigned(now time.Time, h *block.Header) {
+func (l *loop) noteSigned(h *block.Header) {
 	if h.Height > l.cfg.Ledger.Tip().Height {
 		l.publisher.with(func(c *txroute.Core, now time.Time) { c.Announced(now, p2p.PeerIDFromKey(h.Producer), h.Height) })
 	}
 	if h.Height > l.view.highestSigned.Load() {
 		l.highestSigner = h.Producer
-		l.view.highestSignedAt.Store(now.UnixNano())
 		l.view.highestSigned.Store(h.Height)
 	}
 }

@@ -169,7 +169,7 @@ func isOtherChain(err error) bool {
 // nextSpan returns the next span to fetch, or nil if there is none now.
 func (bf *backfiller) nextSpan(ctx context.Context) (*ledger.Backfill, error) {
 	l := bf.cfg.Ledger
-	if bf.view.isCatchingUp(CatchupGap) {
+	if p := bf.view.progress.Load(); p.Behind || p.Joining {
 		return nil, errNotYet
 	}
 	if b, err := l.ResumeBackfill(); b != nil || err != nil {

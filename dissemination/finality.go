@@ -46,6 +46,8 @@ func (l *loop) applyFinality(now time.Time, x finality.Effect) {
 		l.core.PartlySealed(x.From, x.Seal)
 	case finality.Missing:
 		l.core.Receive(now, x.From, x.Seal, nil)
+	case finality.Ahead:
+		l.core.SealedAhead(now, x.From, x.Height)
 	case finality.Evict:
 		l.displace(now, x.Block)
 	case finality.Send:

@@ -21,6 +21,12 @@ func (d *Driver) HandOverTxs(to block.PublicKey, txs []*block.Tx) {
 	d.send(p2p.PeerIDFromKey(to), &message.Txs{Txs: txs, Pushed: true, Orderers: toNobody})
 }
 
+// IsCongested reports whether the transactions of many origins queue on the links.
+func (d *Driver) IsCongested() (is bool) {
+	d.publisher.with(func(c *txroute.Core, now time.Time) { is = c.IsCongested(now) })
+	return is
+}
+
 // isHandOver reports whether an orderer has sent a message with HandOverTxs.
 func (ps *poolSync) isHandOver(from wire.PeerID, m *message.Txs) bool {
 	if !slices.Equal(m.Orderers, toNobody) {

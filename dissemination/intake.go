@@ -183,7 +183,7 @@ func (in *Intake) checkEligible(state *chain.State, t *block.Tx) error {
 	case errors.Is(err, block.ErrExpired):
 		// verifySignatures refuses it, since only a transaction that is signed for this network may be called expired.
 		return nil
-	case isNotWriter && in.Driver.view.isCatchingUp(CatchupGap):
+	case isNotWriter && in.mayLackRules(state):
 		return refusal.With(refusal.CatchingUp, fmt.Errorf(
 			"transaction %s: its sender is not a writer at height %d, and this peer lacks later blocks, "+
 				"which may add it: submit the same bytes again later, or to another peer",
@@ -197,6 +197,13 @@ func (in *Intake) checkEligible(state *chain.State, t *block.Tx) error {
 		return err
 	}
 	return err
+}
+
+// mayLackRules reports whether missing blocks may have changed the rules. A peer cannot verify the headers of later rules, so the
+// claim of most neighbours suffices. It only makes a refusal temporary.
+func (in *Intake) mayLackRules(state *chain.State) bool {
+	p := in.Driver.Progress()
+	return p.Joining || p.Confirmed > state.Tip.Height+CatchupGap
 }
 
 // checkGas returns an error if a new transaction needs more gas than a block has.

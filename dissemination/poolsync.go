@@ -57,12 +57,6 @@ func (d *Driver) CompareWithOrderers() {
 	}
 }
 
-// isBehind reports whether this peer is too far behind to compare pools.
-func (v *chainView) isBehind() bool {
-	state := v.cfg.Ledger.State()
-	return txpace.Standing{Tip: state.Tip, Highest: v.highestHeader(), BFT: state.Rules().BFT, Confirmed: v.progress.Load().Confirmed, Gap: CatchupGap}.IsBehind(time.Now())
-}
-
 // settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Later ones may
 // still be on their way, by gossip or towards the orderers. A new neighbour has missed that gossip: the result is then zero, so that the comparison considers
 // all transactions.
@@ -74,15 +68,14 @@ func (ps *poolSync) settledBy(now time.Time, with wire.PeerID, isNew bool) time.
 	return now
 }
 
-// sendInventory sends the hashes of a range of the pool.
+// sendInventory sends the hashes of the pool's oldest transactions.
 func (ps *poolSync) sendInventory(now time.Time, core *txs.Reconciler, x txs.SendInventory) {
-	if !x.First && ps.view.isBehind() {
+	if !x.First && ps.view.isPaused.Load() { // its pool has many transactions that others have committed
 		core.Skip(x.To)
 		return
 	}
-	hashes, covered := ps.cfg.Pool.InventoryBefore(x.Salt, ps.settledBy(now, x.To, x.First), x.Low, math.MaxUint64, message.MaxHashes)
-	core.InventorySent(x.To, covered)
-	ps.sendInventoryIfRoom(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
+	hashes := ps.cfg.Pool.Oldest(x.Salt, ps.settledBy(now, x.To, x.First), message.MaxHashes)
+	ps.sendInventoryIfRoom(x.To, &message.Inventory{Salt: x.Salt, High: math.MaxUint64, Hashes: hashes})
 }
 
 // onInventory compares a neighbour's inventory with the pool. The core then requests the transactions that the pool
@@ -90,18 +83,18 @@ func (ps *poolSync) sendInventory(now time.Time, core *txs.Reconciler, x txs.Sen
 func (ps *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
 	ps.limit.wait(from, poolInterval)
 	var own, missing []uint64
-	covered := m.High
-	if now := time.Now(); !ps.view.isBehind() { // otherwise neither peer learns of missing transactions
+	if now := time.Now(); !ps.view.isPaused.Load() { // otherwise neither peer learns of missing transactions
 		isNew := txpace.IsNew(now, ps.connectedAt.get(from))
-		own, covered = ps.cfg.Pool.InventoryBefore(m.Salt, ps.settledBy(now, from, isNew), m.Low, m.High, message.MaxHashes)
-		if ps.cfg.Pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
-			missing = ps.cfg.Pool.Unknown(m.Salt, slices.DeleteFunc(difference(m.Hashes, own), func(h uint64) bool { return h > covered }))
+		own = ps.cfg.Pool.Oldest(m.Salt, ps.settledBy(now, from, isNew), message.MaxHashes)
+		own = slices.DeleteFunc(own, func(h uint64) bool { return h < m.Low || h > m.High }) // older peers list one range after another
+		if ps.cfg.Pool.Room(string(from)) {                                                  // a full pool would refuse the transactions; a later comparison finds them again
+			missing = ps.cfg.Pool.Unknown(m.Salt, difference(m.Hashes, own))
 		}
 	}
 	ps.post(func(l *loop, now time.Time) { l.reconciler.OnInventory(now, from, m.Salt, m.Reply, missing) })
 	if !m.Reply {
 		lacking := difference(own, m.Hashes) // transactions that the neighbour lacks
-		ps.sendInventoryIfRoom(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
+		ps.sendInventoryIfRoom(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: m.High, Hashes: lacking, Reply: true})
 	}
 }
 

@@ -96,7 +96,7 @@ func (d *harness) asksFor(from wire.PeerID) bool {
 	return len(find[*message.Want](sent, from)) > 0
 }
 
-// A header at a great height, which the orderer can renew at any time, does not make a peer believe that it is behind. Most neighbours do.
+// A header at a great height, which the orderer can renew at any time, does not make a peer believe that it is behind. Nor do most neighbours.
 func TestProposedHeightsStopNoReconciliation(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		d.orderer = d.severalOrderers(toBFT)[3]
@@ -109,8 +109,8 @@ func TestProposedHeightsStopNoReconciliation(t *testing.T) {
 		for _, p := range []wire.PeerID{"a", "b", "c"} {
 			d.receive(p, &message.Tip{Height: 1000})
 		}
-		if !d.driver.view.isBehind() {
-			t.Error("the peer compares pools although all neighbours are far ahead")
+		if d.driver.Progress().Behind {
+			t.Error("the peer believes its neighbours")
 		}
 	})
 }
@@ -160,7 +160,7 @@ func TestSmallLagConfirmsNoClaim(t *testing.T) {
 		if !d.asksFor("b") {
 			t.Error("the peer requests nothing")
 		}
-		if d.driver.view.isCatchingUp(CatchupGap) {
+		if d.driver.Progress().Behind {
 			t.Error("the peer postpones old blocks and transaction IDs")
 		}
 	})
@@ -255,12 +255,12 @@ func TestWantReplyHasEnd(t *testing.T) {
 
 // A peer that is several blocks behind the orderer does not compare its pool with others.
 func TestPeerThatIsBehindDoesNotComparePools(t *testing.T) {
-	for behind, wantRequests := range map[uint64]int{4: 1, 5: 0} {
+	for behind, wantRequests := range map[uint64]int{2: 1, 7: 0} {
 		runHarness(t, func(d *harness) {
 			d.pool.Offer(time.Now(), d.txs(2))
 			time.Sleep(2 * txs.SettleAge) // virtual
 			d.settle()
-			d.driver.inLoop(func(l *loop, now time.Time) { l.noteSigned(now, &block.Header{Height: behind}) })
+			d.prove(behind)
 			time.Sleep(3 * txs.SettleAge) // virtual
 			own := find[*message.Inventory](d.settle(), "")
 			sent := d.receive("a", &message.Inventory{High: math.MaxUint64, Hashes: []uint64{1, 2}})
@@ -281,15 +281,14 @@ func TestBlocksInFlightStopNoReconciliation(t *testing.T) {
 		if err := d.driver.Propose(d.t.Context(), d.block(d.txs(1))); err != nil {
 			t.Fatal(err)
 		}
-		isBehindBy := func(blocks uint64) bool {
-			d.driver.inLoop(func(l *loop, now time.Time) { l.noteSigned(now, &block.Header{Height: 1 + blocks}) })
-			return d.driver.view.isBehind()
-		}
-		if isBehindBy(CatchupGap) {
+		d.prove(1 + CatchupGap)
+		if !d.asksFor("b") {
 			t.Error("the peer counts as behind although its last block is new")
 		}
-		if time.Sleep(time.Second); !isBehindBy(CatchupGap) { // virtual
-			t.Error("the peer does not count as behind although its last block is old")
+
+		time.Sleep(5 * time.Second) // virtual
+		if !d.driver.Progress().Behind {
+			t.Error("the peer does not count as behind although the blocks have not come")
 		}
 	})
 }
@@ -306,5 +305,13 @@ func TestPoolsAreComparedAfterADistantHeader(t *testing.T) {
 		if d.driver.HighestSigned() != 1<<40 || len(find[*message.Want](sent, "b")) != 1 {
 			t.Errorf("the highest header is at height %d, and the peer sent %+v", d.driver.HighestSigned(), sent)
 		}
+	})
+}
+
+// prove lets a neighbour prove that the chain has a height.
+func (d *harness) prove(height uint64) {
+	d.driver.inLoop(func(l *loop, now time.Time) {
+		l.core.PeerTip(now, "c", height)
+		l.core.SealedAhead(now, "c", height)
 	})
 }

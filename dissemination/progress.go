@@ -13,12 +13,6 @@ const CatchupGap = catchup.Gap
 // Progress returns how far this peer has caught up.
 func (d *Driver) Progress() catchup.Progress { return *d.view.progress.Load() }
 
-// isCatchingUp reports whether this peer needs a chain summary or more new blocks than gap, which come before old ones.
-func (v *chainView) isCatchingUp(gap uint64) bool {
-	p := v.progress.Load()
-	return p.Joining || p.Confirmed > v.cfg.Ledger.Tip().Height+gap
-}
-
 // NextBlock returns the height of the next block if this peer is behind, and otherwise zero. A peer that can begin at a chain summary does
 // not need the next block.
 func (d *Driver) NextBlock() uint64 {
@@ -31,6 +25,12 @@ func (d *Driver) NextBlock() uint64 {
 // SetNextBlockFound sets whether any member has the block of NextBlock. This peer cannot catch up if none has.
 func (d *Driver) SetNextBlockFound(found bool) {
 	d.post(func(l *loop, _ time.Time) { l.nextDeleted = !found })
+}
+
+// SetAtTip sets whether a quorum of the orderers confirms this peer's height. That refutes neighbours which claim to have pruned
+// the next block.
+func (d *Driver) SetAtTip(isAtTip bool) {
+	d.post(func(l *loop, _ time.Time) { l.isAtTip = isAtTip })
 }
 
 // CatchupError returns an error if this peer cannot catch up: no member has the next block any more, or this software cannot apply the
@@ -66,7 +66,8 @@ func (l *loop) updateProgress() {
 	if !l.nextDeleted && !l.view.progress.Load().NextBlockLost {
 		first = 0
 	}
-	if first > 0 && (l.beginAnew(first) || l.view.progress.Load().Uncorroborated) {
+	isDoubtful := l.isAtTip || l.view.progress.Load().Uncorroborated
+	if first > 0 && (l.beginAnew(first) || isDoubtful) {
 		first = 0
 	}
 	if before := l.view.firstAvailable.Swap(first); first > 0 && before == 0 {

@@ -176,15 +176,13 @@ func TestPeerFarBehindOffersNoRoute(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		orderers := d.joinLargeNetwork() // checks that the route is advertised
 		const tip = 3000                 // a minute at fifty blocks a second
-		for _, p := range []wire.PeerID{"a", "b", "c", "origin", "next"} {
-			d.receive(p, &message.Tip{Height: tip})
-		}
+		d.prove(tip)
 		time.Sleep(time.Second) // virtual
 		isWithdrawn := slices.ContainsFunc(find[*message.Routes](d.settle(), "origin"), func(m *message.Routes) bool { return len(m.List) == 0 })
 		lifetime := d.ledger.State().Rules().Limits.MaxLifetime
 		tx := d.orderer.SignTx(d.genesis.ID(), block.TxFields{Expiry: tip + lifetime - min(lifetime/10, 2000)}) // as refusal.SafeExpiry
 		if !isWithdrawn && d.forwarded(orderers, tx) == 0 {
-			t.Errorf("the peer knows that the chain is at height %d, advertises a route, and drops what is routed through it", d.driver.Progress().Confirmed)
+			t.Errorf("the peer knows that the chain is at height %d, advertises a route, and drops what is routed through it", d.driver.Progress().ChainHeight)
 		}
 	})
 }

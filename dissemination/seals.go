@@ -17,8 +17,9 @@ import (
 // they may change the orderers, and a seal by other ones is ignored.
 func (d *Driver) onSeal(from wire.PeerID, m *message.Seal) error {
 	state := d.cfg.Ledger.State()
-	isNeeded := finality.Wants(state.Tip.Height, m.Height) && d.blocks.seal(m.Block) == nil
-	if !isNeeded {
+	tip := state.Tip.Height
+	isWanted := finality.Wants(tip, m.Height) || finality.WantsAhead(tip, d.Progress().ChainHeight, d.view.highestSigned.Load(), m.Height)
+	if !isWanted || d.blocks.seal(m.Block) != nil {
 		return nil
 	}
 

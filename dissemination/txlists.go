@@ -63,7 +63,9 @@ func (bf *backfiller) fetchTxLists(ctx context.Context) error {
 			}
 			return nil
 		}
-		if bf.view.isCatchingUp(min(CatchupGap, last-first)) { // with the next blocks, these transactions expire
+		p := bf.view.progress.Load()
+		expireSoon := p.ChainHeight > l.Tip().Height+last-first // with the blocks that are on their way
+		if p.Behind || expireSoon {
 			return errNotYet
 		}
 		rules, _ := l.State().RulesAt(last)

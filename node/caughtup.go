@@ -79,6 +79,7 @@ func (w *catchupWatch) notCaughtUp() error {
 	target, known := w.chainHeight(now, tip)
 	target = max(target, min(w.laterMember().Height, w.driver.Progress().Claimed)) // the claim ends when a request fails
 	switch {
+	case w.driver.Progress().Behind:
 	case now.Sub(time.Unix(0, lastBlock.TimeNano)).Abs() <= maxTipAge: // the orderers have just signed it
 		w.caughtUp.Store(true)
 		return nil
@@ -122,7 +123,7 @@ const firstAnswers = 2 * time.Second
 // network's first orderers for lost.
 func (w *catchupWatch) mayHaveOldRules(now time.Time) bool {
 	p, connectedAt := w.driver.Progress(), w.connectedAt.Load()
-	isBehind := p.Joining || p.Target > w.ledger.Tip().Height+dissemination.CatchupGap
+	isBehind := p.Behind || p.Joining || p.Target > w.ledger.Tip().Height+dissemination.CatchupGap
 	isRemoved := w.ledger.State().AdmittedUntil(w.key) < math.MaxUint64
 	return isBehind || isRemoved || connectedAt != nil && now.Sub(*connectedAt) < firstAnswers || w.host.NotAdmitted() != nil
 }
@@ -149,16 +150,26 @@ func (w *catchupWatch) chainHeight(now time.Time, tip uint64) (height uint64, kn
 	if at := w.connectedAt.Load(); at != nil { // a newcomer may have waited until it was admitted
 		begun = *at
 	}
+
+	p, grown := w.driver.Progress(), w.grown.Load()
+	claimsAreStale := grown != nil && !p.Joining && now.Sub(grown.at) > minorityClaimFor
 	if needed > 0 && len(heights) >= needed {
 		slices.Sort(heights)
-		height = max(heights[needed-1], w.driver.Progress().Confirmed) // an orderer may be fetching its chain again
+		height = max(heights[needed-1], p.ChainHeight)
+		if len(heights) == 1 && !claimsAreStale { // that orderer may be fetching its chain again
+			height = max(height, p.Confirmed)
+		}
 		return height, now.Sub(begun) >= firstAnswers || w.isUndisputed(height)
 	}
-	p := w.driver.Progress()
-	claimed := max(p.Target, tip)
-	if grown := w.grown.Load(); grown != nil && !p.Joining && now.Sub(grown.at) > minorityClaimFor {
-		claimed = max(p.Confirmed, tip)
+
+	claimed := p.Target
+	if claimsAreStale {
+		claimed = p.Confirmed
+		if needed == 0 { // the only orderer is the quorum itself
+			claimed = 0
+		}
 	}
+	claimed = max(claimed, p.ChainHeight, tip)
 	isBehind := claimed > tip+dissemination.CatchupGap
 	mayHearMore := needed > 0 && w.host.HasPeersToDial() && (now.Sub(begun) < startupGrace || w.host.NeverConnected() != nil)
 	return claimed, isBehind || !mayHearMore
@@ -204,9 +215,9 @@ func (w *catchupWatch) leftBehind() error {
 	tip := w.ledger.Tip().Height
 	target, _ := w.chainHeight(time.Now(), tip)
 	if target <= tip+dissemination.CatchupGap {
-		return nil
+		return w.behind()
 	}
-	return fmt.Errorf("this node is at height %d of %d, and fetches no old blocks, since the setting catchup is false: set it to true, and restart the node", tip, target)
+	return errCatchupOff(tip, target)
 }
 
 // warnWhileLeftBehind logs one line each time that this node falls behind without catch-up.
@@ -253,8 +264,8 @@ func (w *catchupWatch) isUndisputed(height uint64) bool {
 		!slices.ContainsFunc(append(bootstrap, w.host.Members()...), func(m p2p.Member) bool { return m.Height > height+dissemination.CatchupGap })
 }
 
-// run logs how far the node is until it has caught up, and then calls onCaughtUp.
-func (w *catchupWatch) run(ctx context.Context, onCaughtUp func()) error {
+// run logs how far the node is until it has caught up, and then each time that it falls behind.
+func (w *catchupWatch) run(ctx context.Context) error {
 	var warner sync.WaitGroup
 	defer warner.Wait()
 	if w.isOff {
@@ -277,7 +288,9 @@ func (w *catchupWatch) run(ctx context.Context, onCaughtUp func()) error {
 			if wasBehind {
 				w.log.Info("caught up", "height", tip, "took", now.Sub(w.started).Round(time.Millisecond))
 			}
-			onCaughtUp()
+			if !w.isOff {
+				w.logBehind(ctx)
+			}
 			<-ctx.Done()
 			return nil
 		}

@@ -22,6 +22,7 @@ func (n *Node) addMetrics() error {
 		gauge("grapevine_intake_bytes_per_second", "Bytes of submitted transactions that can be admitted per second; falls when transactions wait long for blocks, or peers fall behind.", intake),
 		gauge("grapevine_admission_bytes_per_second", "Deprecated: use grapevine_intake_bytes_per_second.", intake),
 		gauge("grapevine_pool_txs", "Transactions in the pool.", func() int { txs, _, _ := n.pool.Pending(); return txs }),
+		gauge("grapevine_pool_waiting_txs", "Transactions that wait for their predecessors before they enter the pool.", n.pool.Waiting),
 		gauge("grapevine_pool_bytes", "Bytes of the transactions in the pool.", func() int { _, bytes, _ := n.pool.Pending(); return bytes }),
 		poolCounter("grapevine_pool_accepted_total", "Transactions accepted into the pool, from clients and gossip.",
 			func(s mempool.Stats) float64 { return float64(s.Accepted) }),
@@ -60,6 +61,8 @@ func (n *Node) addMetrics() error {
 func (n *Node) healthMetrics() []prometheus.Collector {
 	return []prometheus.Collector{
 		gauge("grapevine_ready", "1 if the node is ready according to /readyz, else 0.", func() float64 { return oneIf(n.Ready() == nil) }),
+		gauge("grapevine_behind", "1 while this node does not keep up with the chain's proven height, else 0.",
+			func() float64 { return oneIf(n.driver.Progress().Behind) }),
 		gauge("grapevine_halted", "1 if this node appends no more blocks because the orderer broke the rules, else 0.",
 			func() float64 { return oneIf(n.halted.Load() != nil) }),
 		gauge("grapevine_last_block_timestamp_seconds", "Time of the chain's last block, by the orderer's clock; 0 in an empty chain.",

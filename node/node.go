@@ -81,6 +81,7 @@ type Node struct {
 	// The start and the end.
 	missingAtStart  []string           // files that the data directory did not have before this start
 	startedOrClosed atomic.Bool        // Run or Close was called
+	isCurrent       atomic.Bool        // the last result of hasCurrentRules
 	running         atomic.Bool        // all parts are running
 	cancelRun       context.CancelFunc // ends Run
 	runContext      context.Context    // cancelled by cancelRun
@@ -217,7 +218,7 @@ func (n *Node) checkConfig(t *block.Tx) error {
 
 func (n *Node) openPool() error {
 	isCaughtUp := func() bool {
-		return n.catchup.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height
+		return n.isCurrent.Load() && !n.driver.Progress().Behind
 	}
 
 	p, err := mempool.Open(mempool.Config{

@@ -88,6 +88,9 @@ func (n *Node) DegradedReason() string {
 	if err := n.catchup.stuck(); err != nil { // Ready ignores this error, since neighbours could cause it by false claims
 		return err.Error()
 	}
+	if err := n.catchup.behind(); err != nil {
+		return err.Error()
+	}
 	if stall := n.monitor.stall(time.Now()); stall != "" { // the orderers may have been replaced in blocks that this node lacks
 		return n.catchup.explain(errors.New(stall)).Error()
 	}
@@ -155,6 +158,12 @@ func (m *ordererMonitor) ordererLastHeard() (last time.Time) {
 		last = *block
 	}
 	return last
+}
+
+// reachesQuorum reports whether enough orderers for a block were reachable at the last check. Before the first one it assumes so.
+func (m *ordererMonitor) reachesQuorum() bool {
+	s := m.seen.Load()
+	return s == nil || s.reachable() >= s.rules.Threshold || m.hasLiveBlock(time.Now())
 }
 
 // hasLiveBlock reports whether a block arrived recently, other than by catch-up.

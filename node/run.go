@@ -125,10 +125,8 @@ func (n *Node) startParts(part func(name string, run func(context.Context) error
 	part("dissemination", n.driver.Run)
 	part("state exchange", func(ctx context.Context) error { return runExchange(ctx, n) })
 	part("census", n.updateMembers)
-	part("catch-up", func(ctx context.Context) error {
-		// On an idle network no block makes the pool drop the transactions of removed writers.
-		return n.catchup.run(ctx, n.pool.DropNonWriters)
-	})
+	part("catch-up", n.catchup.run)
+	part("standing", n.updateStanding)
 
 	part("journal", n.pool.RetryJournal)
 	part("pruning", n.pruneLedger)

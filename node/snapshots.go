@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/dissemination"
 	"grapevine/internal/app/execution"
 	"grapevine/internal/app/snapshots"
 	"grapevine/internal/app/statesync"
@@ -51,7 +50,7 @@ func openSnapshots(n *Node) error {
 		Peers:          n.exchange,
 		Interval:       n.cfg.SnapshotInterval,
 		Vouched:        n.cfg.AppSnapshot,
-		IsCaughtUp:     n.catchup.isAtNetworkHeight,
+		IsCaughtUp:     func() bool { return n.catchup.isAtTip() && n.driver.CatchupError() == nil },
 		IsStranded:     n.catchup.isStranded,
 		LaterState:     n.driver.LaterState,
 		IsShortOfRoom:  func() bool { return n.checkSnapshotSpace(dir, math.MaxInt64) != nil },
@@ -75,16 +74,4 @@ func openSnapshots(n *Node) error {
 func (w *catchupWatch) isStranded() bool {
 	p := w.driver.Progress()
 	return p.NextBlockLost || p.Uncorroborated || w.driver.CatchupError() != nil
-}
-
-// isAtNetworkHeight is stricter than notCaughtUp: it tolerates no gap on an idle or short chain, and it becomes false again.
-func (w *catchupWatch) isAtNetworkHeight() bool {
-	if w.notCaughtUp() != nil || w.driver.CatchupError() != nil {
-		return false
-	}
-
-	now, tip := time.Now(), w.ledger.Tip()
-	target, isKnown := w.chainHeight(now, tip.Height)
-	isTipNew := now.Sub(time.Unix(0, tip.TimeNano)).Abs() <= maxTipAge
-	return isKnown && tip.Height >= target || isTipNew && tip.Height > dissemination.CatchupGap
 }

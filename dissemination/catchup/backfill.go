@@ -59,7 +59,7 @@ func (e *Engine) beginBackfill(now time.Time, b *backfill) {
 
 // SupportsTxIDs records that a neighbour can send the transaction IDs of blocks, also of those that it has deleted.
 func (e *Engine) SupportsTxIDs(now time.Time, p wire.PeerID) {
-	if n := e.peer(p); n != nil && !n.txIDs {
+	if n := e.peers.get(p); n != nil && !n.txIDs {
 		n.txIDs = true
 		e.step(now)
 	}
@@ -68,7 +68,7 @@ func (e *Engine) SupportsTxIDs(now time.Time, p wire.PeerID) {
 // OldBlockRefused records that an old block of a neighbour is not of this peer's chain. The neighbour is not asked for some time.
 func (e *Engine) OldBlockRefused(now time.Time, from wire.PeerID) {
 	e.stats.Failures++
-	cmp.Or(e.peer(from), e.former(from)).penalize(now, maxPenalty)
+	cmp.Or(e.peers.get(from), e.former(from)).penalize(now, maxPenalty)
 	e.step(now)
 }
 
@@ -95,7 +95,7 @@ func (e *Engine) StopBackfill() { e.backfill, e.stalled = nil, false }
 
 // OnBackfillSnapshot handles a valid chain summary, and reports whether it is the requested one.
 func (e *Engine) OnBackfillSnapshot(from wire.PeerID, requestID uint32, height uint64) bool {
-	n := e.answerer(from, requestID)
+	n := e.peers.answerer(from, requestID)
 	isNeeded := e.backfill != nil && e.backfill.snapshot == height
 	if !isNeeded || n == nil || !n.request.expects(height) {
 		return false
@@ -144,15 +144,14 @@ func (e *Engine) addBackfilled(height uint64, size int) bool {
 	return true
 }
 
-// stepBackfill requests old blocks, unless the engine is catching up with most neighbours.
+// stepBackfill requests old blocks, unless the peer is behind.
 func (e *Engine) stepBackfill(now time.Time) {
 	b := e.backfill
 	if b == nil {
 		return
 	}
 
-	isCatchingUp := e.active && e.confirmed > 0
-	if isCatchingUp || e.snapshot.excludesRanges() {
+	if e.standing.isBehind || e.snapshot.excludesRanges() {
 		b.waitingSince = time.Time{}
 		return
 	}
@@ -166,7 +165,7 @@ func (e *Engine) stepBackfill(now time.Time) {
 		b.waitingSince = now
 	}
 
-	open := e.openRequests(func(r *request) bool { return r.old })
+	open := e.peers.openRequests(func(r *request) bool { return r.old })
 	if b.snapshot > 0 {
 		e.requestOldSnapshot(now, b.snapshot, open)
 		return
@@ -190,7 +189,7 @@ func (e *Engine) stepBackfill(now time.Time) {
 // keepSource removes all neighbours but the backfill's source from a list. It chooses another source if that one has failed.
 func (e *Engine) keepSource(b *backfill, order []*neighbour) []*neighbour {
 	isUnfit := func(n *neighbour) bool { return n == nil || !n.answers() || n.base > b.tip+1 || n.tip <= b.tip }
-	if isUnfit(e.peer(b.source)) {
+	if isUnfit(e.peers.get(b.source)) {
 		b.source = ""
 		if fit := slices.DeleteFunc(slices.Clone(e.peers), isUnfit); len(fit) > 0 {
 			b.source = fit[e.rng.IntN(len(fit))].id

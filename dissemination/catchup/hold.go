@@ -34,7 +34,7 @@ func (e *Engine) Progressed(bytes int) { e.otherBytes += bytes }
 // NextProgressed is Progressed for the next block of the chain.
 func (e *Engine) NextProgressed(from wire.PeerID, bytes int) {
 	e.Progressed(bytes)
-	if n := e.peer(from); n != nil {
+	if n := e.peers.get(from); n != nil {
 		n.nextBytes += bytes
 	}
 }
@@ -94,18 +94,17 @@ func (e *Engine) checkHold(now time.Time, r *request) {
 	e.markLate(now, r)
 }
 
-// arriving returns the number of requests of a minimum age whose answers share the link. A late one counts while its chunks arrive.
+// arriving returns the number of requests of a minimum age whose answers share the link.
 func (e *Engine) arriving(now time.Time, age time.Duration) (count int) {
 	for _, n := range e.peers {
-		r := n.request
-		if r == nil || now.Sub(r.sent) < age {
-			continue
-		}
-
-		hasRecentChunk := now.Sub(r.lastChunkAt) < max(maxHold, e.timeout)
-		if !r.late || hasRecentChunk {
+		if e.isArriving(now, n.request) && now.Sub(n.request.sent) >= age {
 			count++
 		}
 	}
 	return count
+}
+
+// isArriving reports whether there is a request whose answer uses the link. A late one does while its chunks arrive.
+func (e *Engine) isArriving(now time.Time, r *request) bool {
+	return r != nil && (!r.late || now.Sub(r.lastChunkAt) < max(maxHold, e.timeout))
 }

@@ -27,6 +27,9 @@ type neighbour struct {
 	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
 }
 
+// peerList has the neighbours, ascending by ID.
+type peerList []*neighbour
+
 // history is how a neighbour has answered.
 type history struct {
 	penaltyUntil time.Time     // end of the penalty; zero: no penalty
@@ -71,7 +74,7 @@ func (n *neighbour) canBeAsked() bool { return n.request == nil && n.past().pena
 
 // PeerUp adds a neighbour that has the blocks from base to tip.
 func (e *Engine) PeerUp(now time.Time, p wire.PeerID, tip, base uint64) {
-	i, found := e.find(p)
+	i, found := e.peers.find(p)
 	if found {
 		return
 	}
@@ -88,7 +91,7 @@ func (e *Engine) PeerUp(now time.Time, p wire.PeerID, tip, base uint64) {
 
 // PeerDown removes a neighbour.
 func (e *Engine) PeerDown(now time.Time, p wire.PeerID) {
-	i, found := e.find(p)
+	i, found := e.peers.find(p)
 	if !found {
 		return
 	}
@@ -108,7 +111,7 @@ func (e *Engine) PeerDown(now time.Time, p wire.PeerID) {
 
 // PeerTip records the height of a neighbour's chain.
 func (e *Engine) PeerTip(now time.Time, p wire.PeerID, tip uint64) {
-	if n := e.peer(p); n != nil && tip > n.tip {
+	if n := e.peers.get(p); n != nil && tip > n.tip {
 		n.tip = tip
 		e.step(now)
 	}
@@ -117,7 +120,7 @@ func (e *Engine) PeerTip(now time.Time, p wire.PeerID, tip uint64) {
 // PeerBase records the height of a neighbour's first block, as the neighbour has published it in its member record. A record can be
 // older than the last answer, so that only changes count.
 func (e *Engine) PeerBase(now time.Time, p wire.PeerID, base uint64) {
-	if n := e.peer(p); n != nil && base > 0 && base != n.publishedBase {
+	if n := e.peers.get(p); n != nil && base > 0 && base != n.publishedBase {
 		n.publishedBase, n.base = base, base
 		e.step(now)
 	}
@@ -126,15 +129,15 @@ func (e *Engine) PeerBase(now time.Time, p wire.PeerID, base uint64) {
 // prefers reports whether a neighbour is preferred.
 func (e *Engine) prefers(n *neighbour) bool { return e.preferred != nil && e.preferred(n.id) }
 
-// find returns the index of a neighbour in peers, or the index at which to insert it.
-func (e *Engine) find(p wire.PeerID) (i int, found bool) {
-	return slices.BinarySearchFunc(e.peers, p, func(n *neighbour, p wire.PeerID) int { return cmp.Compare(n.id, p) })
+// find returns the index of a neighbour, or the index at which to insert it.
+func (l peerList) find(p wire.PeerID) (i int, found bool) {
+	return slices.BinarySearchFunc(l, p, func(n *neighbour, p wire.PeerID) int { return cmp.Compare(n.id, p) })
 }
 
-// peer returns a neighbour, or nil.
-func (e *Engine) peer(p wire.PeerID) *neighbour {
-	if i, found := e.find(p); found {
-		return e.peers[i]
+// get returns a neighbour, or nil.
+func (l peerList) get(p wire.PeerID) *neighbour {
+	if i, found := l.find(p); found {
+		return l[i]
 	}
 	return nil
 }

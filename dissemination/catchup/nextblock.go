@@ -39,7 +39,7 @@ func (e *Engine) FirstAvailable() uint64 {
 // SetUnadmitted marks a neighbour that is not a member according to this peer's ledger. A missing block may have admitted it, so its claim
 // to have pruned the next block counts, but only after nextBlockPatience without that block.
 func (e *Engine) SetUnadmitted(now time.Time, p wire.PeerID, isUnadmitted bool) {
-	if n := e.peer(p); n != nil && n.isUnadmitted != isUnadmitted {
+	if n := e.peers.get(p); n != nil && n.isUnadmitted != isUnadmitted {
 		n.isUnadmitted = isUnadmitted
 		e.step(now)
 	}
@@ -94,7 +94,7 @@ func (e *Engine) watchNextBlock(now time.Time) {
 	} else if e.lackingSince.IsZero() {
 		e.lackingSince, e.leastGap = now, math.MaxUint64
 	}
-	e.nextLost = isLacking && !now.Before(e.patienceEnds(e.lackingSince, nextBlockPatience))
+	e.nextLost = isLacking && !now.Before(e.peers.patienceEnds(e.lackingSince, nextBlockPatience))
 }
 
 // extendPatience handles a block that most neighbours may lack. It earns its sender the time that a slow link and disk need, and not a new
@@ -110,8 +110,8 @@ func (e *Engine) extendPatience(now time.Time, height uint64, bytes int) {
 }
 
 // patienceEnds returns when a wait for a block ends. Answers that are still arriving postpone that, but only until they end.
-func (e *Engine) patienceEnds(since time.Time, patience time.Duration) time.Time {
-	for _, n := range e.peers {
+func (l peerList) patienceEnds(since time.Time, patience time.Duration) time.Time {
+	for _, n := range l {
 		if r := n.request; r != nil && !r.unsettled {
 			patience += slowLinkTime(r.bytes)
 		}
@@ -127,5 +127,5 @@ func (e *Engine) nextBlockDeadline() time.Time {
 	if e.lackingSince.IsZero() || e.nextLost {
 		return time.Time{}
 	}
-	return e.patienceEnds(e.lackingSince, nextBlockPatience)
+	return e.peers.patienceEnds(e.lackingSince, nextBlockPatience)
 }

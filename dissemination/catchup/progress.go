@@ -15,10 +15,13 @@ type Progress struct {
 	Target uint64
 	// Claimed is like Target, but counts all neighbours that have deleted the next blocks. It is a reason to look for other neighbours.
 	Claimed uint64
-	// Confirmed is the greatest height up to Target that most neighbours claim, or zero if most are not ahead. Only this height makes other
-	// work wait for new blocks, since a single neighbour can renew a false claim for ever.
+	// Confirmed is the greatest height up to Target that most neighbours claim, or zero if most are not ahead. It is still a claim.
 	Confirmed uint64
-	// Behind is set while this peer gets its blocks by catch-up alone, and wants no transactions or shards pushed to it.
+	// ChainHeight is the height that the orderers' signatures prove, or zero if this peer has reached it. While ranges bring blocks
+	// above that, it is the height of their sources.
+	ChainHeight uint64
+	// Behind is set while this peer does not keep up with ChainHeight. It then gets its blocks by catch-up alone, and wants no
+	// transactions or shards pushed to it.
 	Behind bool
 	// NextBlockLost is set if those who claim to have the next block have not sent it for a long time: see FirstAvailable.
 	NextBlockLost bool
@@ -46,6 +49,9 @@ func (e *Engine) Progress() Progress {
 		BackfillStalled: e.stalled,
 	}
 
+	if e.standing.chain > e.tip {
+		p.ChainHeight = e.standing.chain
+	}
 	if e.isJoining() {
 		p.Joining = true
 		p.Snapshot = e.snapshot.requested

@@ -12,15 +12,15 @@ func (e *Engine) SetAwaited(isAwaited func(now time.Time, height uint64) bool) {
 }
 
 // Brings reports whether the block at a height has been received or requested, so that it needs no repair. A request
-// counts only while most neighbours are well ahead, since a single one could attract it with a false height.
+// counts only while the chain is well ahead, since a neighbour could attract it with a false height.
 func (e *Engine) Brings(height uint64) bool {
 	if _, isHere := e.pending[height]; isHere || e.standing.isBehind {
 		return true
 	}
 
-	isWellBehind := e.confirmed > e.tip+smallGap
+	isWellBehind := e.standing.chain > e.tip+smallGap
 	hasHeight := func(r *request) bool {
 		return (r.isSole || isWellBehind) && !r.snapshot && r.next <= height && height <= r.to
 	}
-	return len(e.openRequests(hasHeight)) > 0
+	return len(e.peers.openRequests(hasHeight)) > 0
 }

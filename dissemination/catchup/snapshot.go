@@ -73,7 +73,7 @@ func (e *Engine) NewBaseBetween(now time.Time, lifetime, minHeight, maxHeight ui
 
 // SupportsSnapshots records that a neighbour can send chain summaries.
 func (e *Engine) SupportsSnapshots(now time.Time, p wire.PeerID) {
-	if n := e.peer(p); n != nil && !n.snapshots {
+	if n := e.peers.get(p); n != nil && !n.snapshots {
 		n.snapshots = true
 		e.step(now)
 	}
@@ -82,7 +82,7 @@ func (e *Engine) SupportsSnapshots(now time.Time, p wire.PeerID) {
 // IsDeadEnd reports whether a peer whose chain is empty has to ignore a neighbour's block, since the neighbour has deleted it and has
 // it only in memory. With that block the peer could no longer begin at a chain summary, and the neighbour cannot send all later ones.
 func (e *Engine) IsDeadEnd(p wire.PeerID, height uint64) bool {
-	n := e.peer(p)
+	n := e.peers.get(p)
 	return e.snapshot != nil && e.tip == 0 && n != nil && n.base > height
 }
 
@@ -111,7 +111,7 @@ func (n *neighbour) keepPages(now time.Time, r *request) {
 
 // acceptPage records a valid page of a chain summary, and returns its sender. It returns nil if the page is not expected.
 func (e *Engine) acceptPage(now time.Time, from wire.PeerID, requestID uint32) *neighbour {
-	n := e.answerer(from, requestID)
+	n := e.peers.answerer(from, requestID)
 	isSearching := e.snapshot != nil && !e.snapshot.complete
 	if !isSearching || n == nil || !n.request.expects(n.request.to) {
 		return nil
@@ -167,7 +167,7 @@ func (s *snapshotSearch) excludesRanges() bool {
 
 // searchSnapshot is stepSnapshot for a peer that has no complete chain summary.
 func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
-	if e.awaitsPage() {
+	if e.peers.awaitsPage() {
 		return true
 	}
 
@@ -209,8 +209,8 @@ func (s *snapshotSearch) suffices(n *neighbour) bool {
 }
 
 // awaitsPage reports whether a request for a chain summary is under way, and has not timed out.
-func (e *Engine) awaitsPage() bool {
-	return slices.ContainsFunc(e.peers, func(n *neighbour) bool { return n.request != nil && n.request.snapshot && !n.request.late })
+func (l peerList) awaitsPage() bool {
+	return slices.ContainsFunc(l, func(n *neighbour) bool { return n.request != nil && n.request.snapshot && !n.request.late })
 }
 
 // needsSnapshot reports whether the neighbours' chains are so long that a chain summary saves at least half of the blocks, or
@@ -261,7 +261,7 @@ const MaxSnapshotPage = 1 << 20
 // snapshotDeadline returns when the peer stops waiting for a neighbour that can send a chain summary; the zero time means never.
 func (e *Engine) snapshotDeadline() time.Time {
 	switch s := e.snapshot; {
-	case s == nil || !s.waiting || s.complete || e.awaitsPage():
+	case s == nil || !s.waiting || s.complete || e.peers.awaitsPage():
 	case s.best != nil:
 		return s.best.waitUntil
 	case !s.since.IsZero():

@@ -29,7 +29,7 @@ const (
 // stallDeadline returns when the backfill stalls or the doubts end; the zero time means never.
 func (e *Engine) stallDeadline() time.Time {
 	if b := e.backfill; b != nil && !b.waitingSince.IsZero() {
-		return deadline.Earliest(e.doubtUntil, e.patienceEnds(b.waitingSince, backfillPatience))
+		return deadline.Earliest(e.doubtUntil, e.peers.patienceEnds(b.waitingSince, backfillPatience))
 	}
 	return e.doubtUntil
 }
@@ -45,7 +45,7 @@ func (e *Engine) checkStall(now time.Time) {
 
 	b := e.backfill
 	isWaiting := b != nil && !b.waitingSince.IsZero()
-	if !isWaiting || now.Before(e.patienceEnds(b.waitingSince, backfillPatience)) {
+	if !isWaiting || now.Before(e.peers.patienceEnds(b.waitingSince, backfillPatience)) {
 		return
 	}
 

@@ -55,8 +55,9 @@ func (h *heightTimes) lagOf(now time.Time, tip uint64) time.Duration {
 
 // noteLag updates the lag of a neighbour that has just sent the height of its chain.
 func (e *Engine) noteLag(now time.Time, n *neighbour, tip uint64) {
+	mayHaveBeenAway := now.Sub(n.lagAt) > lagTTL // then its lag shows an outage, and not the load
 	n.lag, n.lagAt = e.heights.lagOf(now, tip), now
-	n.wasInSync = n.wasInSync || n.lag <= maxLagInSync
+	n.wasInSync = (n.wasInSync && !mayHaveBeenAway) || n.lag <= maxLagInSync
 }
 
 // Poll asks some neighbours for the heights of their chains. Lag uses the answers. Poll sends a Pull for an empty

@@ -78,9 +78,11 @@ func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 	}, seed)
 
 	// Neither of these cores requests a block that the other is about to get.
-	p.spread.SetCatchUp(p.catchup.Brings)
-	p.fresh.SetCatchUp(p.catchup.Brings)
-	p.catchup.SetAwaited(p.spread.AwaitsSlices)
+	if !cfg.NoCatchup {
+		p.spread.SetCatchUp(p.catchup.Brings)
+		p.fresh.SetCatchUp(p.catchup.Brings)
+		p.catchup.SetAwaited(p.spread.AwaitsSlices)
+	}
 
 	// Announcements use the trees that package spread keeps for shards.
 	p.fresh.SetTrees(p.spread.AnnouncementTargets)

@@ -62,6 +62,9 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 func (p *Peer) onAnnounce(now time.Time, from wire.PeerID, m *message.Announce, poolSize fresh.PoolSize) {
 	b := m.Block
 	p.catchup.PeerTip(now, from, p.leastTip(m))
+	if !p.seals.needed {
+		p.catchup.Proven(now, b.Height)
+	}
 	if p.catchup.IsDeadEnd(from, b.Height) {
 		return // with this block, an empty ledger could no longer begin at a chain summary
 	}

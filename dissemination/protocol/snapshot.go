@@ -67,6 +67,9 @@ func (p *Peer) Progress() catchup.Progress {
 	return p.catchup.Progress()
 }
 
+// IsPaused reports whether this peer wants nothing large pushed to it, since it is behind and fetches ranges.
+func (p *Peer) IsPaused() bool { return p.Progress().Behind && !p.noCatchup }
+
 // PeerBase records the height of a neighbour's first block, as the neighbour has published it.
 func (p *Peer) PeerBase(now time.Time, id wire.PeerID, base uint64) {
 	p.catchup.PeerBase(now, id, base)

@@ -62,6 +62,9 @@ func (*bftMember) tick(time.Time) {} // applyEffects follows
 
 func (m *bftMember) applyEffects(w *world) bool {
 	m.core.SetPending(m.pending(w))
+	if t := m.protocol.txs; t != nil {
+		m.core.SetCongested(t.router.IsCongested(w.time()))
+	}
 	m.core.SetOldest(m.oldestPending(w))
 	m.core.Step(w.time())
 	changed := m.checkBodies(w)

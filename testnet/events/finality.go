@@ -64,7 +64,10 @@ func (g *grapevine) receiveSeal(w *world, from *peer, m *message.Seal) {
 		}
 		own = &chain.SealedHeader{SignedHeader: *b.signed, Seal: b.seal}
 	}
-	if finality.Wants(g.peer.tip.Height, m.Height) {
+
+	// The rules never change here, so a peer can verify every header.
+	tip := g.peer.tip.Height
+	if finality.Wants(tip, m.Height) || finality.WantsAhead(tip, g.core.Progress().ChainHeight, m.Height, m.Height) {
 		g.finality.OnSeal(from.id, finality.Claim{Seal: &claim}, own)
 	}
 }
@@ -94,6 +97,8 @@ func (g *grapevine) applyFinality(w *world) bool {
 			g.core.PartlySealed(x.From, x.Seal)
 		case finality.Missing:
 			g.core.Receive(w.time(), x.From, x.Seal, nil)
+		case finality.Ahead:
+			g.core.SealedAhead(w.time(), x.From, x.Height)
 		case finality.Evict:
 			g.core.Displace(w.time(), x.Block)
 		case finality.Send:

@@ -89,18 +89,19 @@ func TestUsersInASparseNetwork(t *testing.T) {
 	}
 }
 
-// A simulated peer skips the comparison of pools when a node would: a few blocks in flight are no reason, nor is a header with BFT.
+// A simulated peer skips the comparison of pools when a node would: a claim is no reason, but a proof is.
 func TestPeersThatAreBehindCompareNoPools(t *testing.T) {
 	for ordering, orderers := range map[string]int{"": 1, scenario.Raft: 4, scenario.BFT: 4} {
 		w, _ := playWith(t, func(s *scenario.Scenario) {
 			s.Peers, s.Orderers, s.Ordering, s.Load.TxRate, s.Load.Blocks, s.Load.Every = 5, orderers, ordering, 10, 1, after(1000)
 		}, func(*world) {})
 		p := w.peers[4]
-		p.txDriver().noteAnnounced(w, &simBlock{height: p.tip.Height + 10, producer: w.peers[0]})
-		for age, want := range map[time.Duration]bool{0: false, time.Second: ordering != scenario.BFT} {
-			if p.tip.TimeNano = w.time().Add(-age).UnixNano(); p.txDriver().isBehind(w) != want {
-				t.Errorf("ordering %q, a tip of age %v: behind is %v, want %v", ordering, age, !want, want)
-			}
+		core, height := p.txDriver().core, p.tip.Height+100
+		core.PeerTip(w.time(), w.peers[0].id, height)
+		afterClaim := core.IsPaused()
+		core.SealedAhead(w.time(), w.peers[0].id, height)
+		if afterClaim || !core.IsPaused() {
+			t.Errorf("ordering %q: behind is %v after a claim, and %v after a proof", ordering, afterClaim, core.IsPaused())
 		}
 	}
 }

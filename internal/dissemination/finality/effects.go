@@ -27,6 +27,12 @@ type Missing struct {
 	Seal *message.Seal
 }
 
+// Ahead tells the dissemination protocol that a neighbour has the seal of a block far above the tip. The height is proven.
+type Ahead struct {
+	From   wire.PeerID
+	Height uint64
+}
+
 // Evict gives up an unsealed block that has lost, or is not expected to win.
 type Evict struct{ Block block.ID }
 
@@ -94,6 +100,7 @@ type Superseded struct {
 func (Final) effect()            {}
 func (Partial) effect()          {}
 func (Missing) effect()          {}
+func (Ahead) effect()            {}
 func (Evict) effect()            {}
 func (Send) effect()             {}
 func (Repeat) effect()           {}

@@ -43,10 +43,11 @@ type Core struct {
 	tip     uint64 // height of the last accepted block
 	effects []Effect
 
-	headers map[block.ID]header     // verified headers of blocks that need a seal
-	heights map[uint64][]block.ID   // the same, by height, in order of arrival
-	final   map[uint64]sealed       // the final block at each height, up to keptHeights below the tip
-	claims  map[wire.PeerID][]Claim // seals of unknown blocks, by sender, in order of arrival
+	headers map[block.ID]header               // verified headers of blocks that need a seal
+	heights map[uint64][]block.ID             // the same, by height, in order of arrival
+	final   map[uint64]sealed                 // the final block at each height, up to keptHeights below the tip
+	claims  map[wire.PeerID][]Claim           // seals of unknown blocks, by sender, in order of arrival
+	ahead   map[block.PublicKey][]aheadHeader // by producer, in order of arrival
 	admission
 
 	decisions Decisions

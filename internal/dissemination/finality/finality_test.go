@@ -219,3 +219,22 @@ func TestFewSealsOfUnknownBlocksAreKept(t *testing.T) {
 		t.Errorf("%d seals of one neighbour are kept, want %d", kept, MaxAhead)
 	}
 }
+
+func TestSealFarAheadProvesTheHeightOfItsHeader(t *testing.T) {
+	p, h := newPeer(4, 3), proposal(500, 0)
+	p.OnSeal("a", claim(h, 9000), nil)
+	if list := p.Effects(); len(list) > 0 {
+		t.Errorf("a seal without its header has the effects %v", list)
+	}
+
+	p.Announced(h.Header.ID(), &h.Header)
+	for variant := range int64(2 * MaxAhead) {
+		other := proposal(9000, variant)
+		other.Producer = block.PublicKey{1}
+		p.Announced(other.Header.ID(), &other.Header)
+	}
+	p.OnSeal("a", claim(h, 9000), nil)
+	if list := p.Effects(); len(list) != 1 || list[0] != (Ahead{"a", 500}) {
+		t.Errorf("the effects are %v, want the header's height", list)
+	}
+}

@@ -70,7 +70,9 @@ func (c *Core) OnSeal(from wire.PeerID, claim Claim, own *chain.SealedHeader) {
 		return
 	}
 
-	isNews := m.Height > c.tip && c.final[m.Height].id != m.Block
+	c.proveAhead(from, claim)
+
+	isNews := m.Height > c.tip && Wants(max(c.tip, c.state().Tip.Height), m.Height) && c.final[m.Height].id != m.Block
 	if isNews {
 		c.keepClaim(from, claim)
 		c.emit(Missing{from, m})
@@ -140,8 +142,11 @@ func (c *Core) Announced(id block.ID, h *block.Header) {
 	// Up to the tip, a header matters only while there is a final block that its seal could contradict.
 	final, hasFinal := c.final[h.Height]
 	isTooOld := h.Height <= c.tip && !hasFinal
-	isTooFar := h.Height > c.tip+MaxAhead
-	if isTooOld || isTooFar {
+	if isTooOld {
+		return
+	}
+	if h.Height > c.tip+MaxAhead {
+		c.keepAhead(id, h)
 		return
 	}
 
@@ -239,6 +244,7 @@ func (c *Core) forgetHeight(height uint64) {
 func (c *Core) Restart(tip uint64, producer block.PublicKey) {
 	c.tip = tip
 	c.claims = nil
+	c.ahead = nil
 	c.undecided = nil
 
 	leader := producer

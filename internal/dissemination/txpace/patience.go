@@ -5,6 +5,8 @@ import "time"
 const (
 	// MaxAdmissionWait is how long a submission waits before it is refused as busy: less than most clients' time-outs.
 	MaxAdmissionWait = 3 * time.Second
+	// Only a block makes room, so a submission also waits for the interval between blocks, up to maxIntervalWait.
+	maxIntervalWait = 5 * time.Second
 	// If several submissions have waited all the time for OverloadAfter, clients submit more than the network orders. To wait
 	// does not help then. So a submission is refused after OverloadWait, and those that are accepted do not wait for long
 	// either (Maurer, "Fail at Scale", 2015). A single one is no overload: a client may submit one after the other.
@@ -14,13 +16,15 @@ const (
 
 // Patience decides how long submissions may wait for room in the throttle's window. The driver has their queue.
 type Patience struct {
-	waiting     int       // the length of the queue
-	queuedSince time.Time // when the queue was last no sign of overload
+	interval    time.Duration // the least time between two blocks
+	waiting     int           // the length of the queue
+	queuedSince time.Time     // when the queue was last no sign of overload
 }
 
 // SetWaiting records the length of the queue. The driver calls it whenever it has admitted all submissions that fit.
 func (p *Patience) SetWaiting(now time.Time, t *Throttle, submissions int) {
 	p.waiting = submissions
+	p.interval = t.blockInterval
 
 	// In slow start, a queue only shows that the window has not grown yet.
 	if submissions < 2 || t.InSlowStart() {
@@ -33,7 +37,7 @@ func (p *Patience) MaxWait(now time.Time) time.Duration {
 	if now.Sub(p.queuedSince) > OverloadAfter {
 		return OverloadWait
 	}
-	return MaxAdmissionWait
+	return MaxAdmissionWait + min(p.interval, maxIntervalWait)
 }
 
 // Refuses reports whether a new submission would have to wait too long. Ahead is the number of bytes that are in flight

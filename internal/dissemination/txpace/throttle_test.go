@@ -63,8 +63,9 @@ func TestWindowShrinksForFullLinksAndNotForAnOutage(t *testing.T) {
 				outlet.DrainedAt = now
 			}
 			throttle.SetOutlet(outlet)
-			if throttle.Fits(now, 1000, 100_000) {
-				t.Error("admits transactions behind held ones")
+			areDown := !drains && now.Sub(outlet.HeldSince) > standingAfter
+			if fits := throttle.Fits(now, 1000, 100_000); fits != areDown {
+				t.Errorf("the links are down: %v; the peer admits transactions behind held ones: %v", areDown, fits)
 			}
 		}
 		if hasShrunk := !throttle.InSlowStart(); hasShrunk != drains {

@@ -1,0 +1,54 @@
+package node_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The member's links work, so it is the window that would refuse the import.
+func TestLargeOnlyThePoolLimitsAPeerWithoutAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newNetworkOnDisk(t, 3)
+		defer w.stop()
+		w.commit(1, w.tx("first"), time.Minute)
+		w.disconnect(0)
+		w.waitFor(time.Minute, "the member misses the orderer", func() bool { return w.nodes[1].DegradedReason() != "" })
+
+		c := w.sequenceAt(1, 50_000)
+		for range 8 {
+			c.send(10)
+		}
+		if c.refused > 0 {
+			t.Errorf("%d transactions are refused, and %d accepted", c.refused, c.accepted)
+		}
+
+		w.partition.Store(nil)
+		c.wantOrder()
+	})
+}
+
+// The member needs many seconds for the blocks that it has missed.
+func TestLargeMemberThatIsBehindSaysSo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const member = 2
+		w := newNodesOnLinks(t, 3, 2_000_000, asItIs)
+		defer w.stop()
+		w.commit(0, w.tx("first"), time.Minute)
+		w.awaitReady()
+
+		w.disconnect(member)
+		for range 60 {
+			w.commitAt(1, w.tx(strings.Repeat("x", 60_000)))
+		}
+		w.partition.Store(nil)
+
+		n := w.nodes[member]
+		w.waitFor(time.Minute, "the member says that it is behind", func() bool { return strings.Contains(n.DegradedReason(), "is behind") })
+		if err := n.Ready(); err != nil {
+			t.Errorf("the member is not ready: %v", err)
+		}
+		w.waitFor(2*time.Minute, "the member has caught up", func() bool { return n.Tip() == w.nodes[0].Tip() && n.DegradedReason() == "" })
+	})
+}

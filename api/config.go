@@ -17,6 +17,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
 	"grapevine/genesis"
+	"grapevine/internal/api/turns"
 	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
@@ -98,6 +99,8 @@ type Config struct {
 	Gatherer prometheus.Gatherer
 	// OnRefusal is called with Connect's code for each request that is refused for its credentials, host or origin. Optional.
 	OnRefusal func(code string)
+	// OnOverload is called for each submission that has waited long for the processor. Optional.
+	OnOverload func()
 	// Logger receives errors and warnings. Nil discards them.
 	Logger *slog.Logger
 
@@ -106,6 +109,8 @@ type Config struct {
 	Stall time.Duration
 	// Grace is the maximum time that Run waits for running requests at shutdown. Zero means 5 s.
 	Grace time.Duration
+
+	isProcessorBusy func() bool // nil, except in tests
 }
 
 // DefaultListen is the default of Config.Listen.
@@ -275,6 +280,12 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Gatherer == nil {
 		c.Gatherer = prometheus.NewRegistry()
+	}
+	if c.OnOverload == nil {
+		c.OnOverload = func() {}
+	}
+	if c.isProcessorBusy == nil {
+		c.isProcessorBusy = turns.IsProcessorBusy
 	}
 	if c.OnRefusal == nil {
 		c.OnRefusal = func(string) {}

@@ -179,7 +179,7 @@ func (c *farConn) RemoteAddr() net.Addr { a, _ := net.ResolveTCPAddr("tcp", c.fr
 func (c *farConn) Close() error         { c.closed = true; return nil }
 
 func TestPlacesOfOneAddress(t *testing.T) {
-	p := newConnLimiter(nil)
+	p := newConnLimiter(nil, nil)
 	take := func(from string, n int) (last, instead *limitedConn) {
 		for range n {
 			last, instead = p.admit(&farConn{from: from})

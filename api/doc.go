@@ -59,6 +59,9 @@
 // one request. The server answers it if it is for /healthz, /readyz or /metrics, which need no
 // memory from the limits. Otherwise it refuses the request with a time to retry.
 //
+// While the processors are overloaded, submissions wait for their turn, and further ones stay in the
+// sockets. Connections without a waiting submission, such as those of probes, are never delayed.
+//
 // A client that reads nothing of an answer for Config.Stall, or that reads it at less than half
 // a Mbit/s, is disconnected. With HTTP/1 this closes the connection, and with HTTP/2 only the
 // request's stream.

@@ -89,6 +89,8 @@ func (c *gatewayClient) MaySubmit() error {
 	return err
 }
 
+func (c *gatewayClient) AwaitTurn(bytes int) (func(), error) { return awaitTurn(c.r.Context(), bytes) }
+
 func (c *gatewayClient) Hold(bytes int) error { return c.take(c.budget.body, bytes) }
 
 func (c *gatewayClient) Grow(bytes int) error { return c.take(c.results, bytes) }

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -228,6 +230,8 @@ func (s *Server) readBody(control *http.ResponseController, in io.Reader, limit 
 			return nil, refuseTooLarge(in, limit)
 		case err == io.EOF:
 			return body, nil
+		case errors.Is(err, os.ErrDeadlineExceeded) && s.listener.queue.IsLong(): // the body may be waiting in the socket
+			return nil, budget.busyError("requests")
 		case err != nil:
 			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("reading the request: %w", err))
 		}

@@ -61,17 +61,18 @@ func Listen(cfg Config) (*Server, error) {
 		}
 	}
 	s := &Server{
-		cfg:      cfg,
-		network:  cfg.Genesis.ID().String(),
-		listener: newConnLimiter(l),
-		errors:   connect.NewErrorWriter(),
-		bodies:   newLimiter(maxRequestMemory),
-		reads:    newLimiter(maxRequestMemory),
-		large:    newLimiter(maxLargeAnswers),
-		small:    newLimiter(maxSmallAnswers),
-		streams:  newLimiter(maxStreams),
-		scrapes:  newLimiter(maxScrapes),
+		cfg:     cfg,
+		network: cfg.Genesis.ID().String(),
+		errors:  connect.NewErrorWriter(),
+		bodies:  newLimiter(maxRequestMemory),
+		reads:   newLimiter(maxRequestMemory),
+		large:   newLimiter(maxLargeAnswers),
+		small:   newLimiter(maxSmallAnswers),
+		streams: newLimiter(maxStreams),
+		scrapes: newLimiter(maxScrapes),
 	}
+	s.listener = newConnLimiter(l, s.newQueue())
+
 	var err error
 	if s.authority, err = access.Open(access.Settings(cfg.Access), cfg.Dir, cfg.Logger, s.reconsider); err != nil {
 		return nil, errors.Join(err, l.Close())

@@ -110,7 +110,7 @@ func (n *node) submit(ctx context.Context, txs []*block.Tx, indexes []int, verdi
 		return nil
 	}
 
-	got, err := n.cfg.Submit(ctx, txs)
+	got, err := n.submitInTurn(ctx, txs)
 	switch {
 	case errors.Is(err, mempool.ErrJournal):
 		// The failure is temporary: the node recovers without a restart when its disk works again.

@@ -343,6 +343,12 @@ func TestLargeEachPeerNamesTheBottleneckThatItSees(t *testing.T) {
 		want(follower, `grapevine_bottleneck{cause="leader"}`, 1)
 		want(member, `grapevine_bottleneck{cause="intake_throttle"}`, 1)
 
+		// A lack of processor time explains the throttle, but not a setting.
+		w.nodes[leader].NoteOverload()
+		w.nodes[member].NoteOverload()
+		want(leader, `grapevine_bottleneck{cause="block_size_setting"}`, 1)
+		want(member, `grapevine_bottleneck{cause="processor"}`, 1)
+
 		w.waitFor(time.Minute, "no peer reports a bottleneck", func() bool {
 			time.Sleep(time.Second) // virtual
 			const none = `grapevine_bottleneck{cause="none"}`

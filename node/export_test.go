@@ -46,5 +46,8 @@ func (n *Node) ReplicaStatus() ordering.ReplicaStatus {
 	return n.consensus.(*ordering.Replica).Status()
 }
 
+// NoteOverload does what the API does when a submission has waited long for the processor.
+func (n *Node) NoteOverload() { n.noteOverload() }
+
 // APIStatus returns the status that the node passes to its API.
 func (n *Node) APIStatus() api.Status { return n.status() }

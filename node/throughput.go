@@ -30,12 +30,24 @@ func (n *Node) throughput() ordering.Throughput {
 	}
 	t.Bottleneck = cmp.Or(t.Bottleneck, cutting.NoBottleneck)
 
-	// All other bottlenecks can be effects of loss.
+	// All other bottlenecks can be effects of loss, and a node that lacks processor time loses packets too.
 	isConfigured := t.Bottleneck == cutting.BlockSizeSetting || t.Bottleneck == cutting.NetworkMaximum
-	if !isConfigured && n.host.IsLimitedByLoss() {
+	switch {
+	case isConfigured:
+	case n.isOverloaded():
+		t.Bottleneck = cutting.Processor
+	case n.host.IsLimitedByLoss():
 		t.Bottleneck = cutting.PacketLoss
 	}
 	return t
+}
+
+func (n *Node) noteOverload() { n.overloadedAt.Store(new(time.Now())) }
+
+// isOverloaded reports whether submissions have recently waited long for the processor.
+func (n *Node) isOverloaded() bool {
+	at := n.overloadedAt.Load()
+	return at != nil && time.Since(*at) < cutting.BottleneckLasts
 }
 
 // throughputMetrics collects the metrics of a throughput.

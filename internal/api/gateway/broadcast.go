@@ -82,7 +82,7 @@ func (r *request) broadcast(calls []call, send func(c call, result any, err erro
 	}
 	list := make([]submission, len(calls))
 	if err == nil {
-		err = r.submit(calls, list)
+		err = r.submitInTurn(calls, list)
 	}
 	for i, c := range calls {
 		var result any
@@ -100,6 +100,21 @@ func (r *request) broadcast(calls []call, send func(c call, result any, err erro
 		}
 	}
 	return true
+}
+
+// submitInTurn calls submit when it is the request's turn.
+func (r *request) submitInTurn(calls []call, list []submission) error {
+	bytes := 0
+	for _, c := range calls {
+		bytes += block.TxOverhead + len(c.tx)
+	}
+
+	done, err := r.client.AwaitTurn(bytes)
+	if err != nil {
+		return r.errorOf(mempool.Verdict{Status: mempool.Refused, Err: err})
+	}
+	defer done()
+	return r.submit(calls, list)
 }
 
 // submit submits the payloads of calls, and fills in a submission for each.

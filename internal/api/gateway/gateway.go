@@ -53,6 +53,8 @@ type Peer struct {
 type Client interface {
 	// MaySubmit returns an error if the client lacks the scope for transactions.
 	MaySubmit() error
+	// AwaitTurn waits until the node has processor time for a submission. The caller must call done after the submission.
+	AwaitTurn(bytes int) (done func(), err error)
 	// Hold takes memory until the request ends, or fails at once.
 	Hold(bytes int) error
 	// Reserve releases the memory of the last answer, and waits for that of the next one. Grow adds to it, or fails at once.

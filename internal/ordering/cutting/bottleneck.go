@@ -12,11 +12,12 @@ const (
 	AtTheLeader      = "leader" // a follower has a backlog, whose cause only the leader knows
 	IntakeThrottle   = "intake_throttle"
 	PacketLoss       = "packet_loss"
+	Processor        = "processor"
 )
 
 // Bottlenecks returns all bottlenecks.
 func Bottlenecks() []string {
-	return []string{NoBottleneck, BlockSizeSetting, NetworkMaximum, SlowCommits, LaggingPeers, AtTheLeader, IntakeThrottle, PacketLoss}
+	return []string{NoBottleneck, BlockSizeSetting, NetworkMaximum, SlowCommits, LaggingPeers, AtTheLeader, IntakeThrottle, PacketLoss, Processor}
 }
 
 // BottleneckLasts is how long a bottleneck is reported after it was last seen. It spans the time between slow blocks.

@@ -50,6 +50,7 @@ const benchExamples = `  lab bench --quick
   lab bench --throughput --abci 3 --orderers 4 --duration 20s
   lab bench --throughput --orderers 4 --pairs 5 --rate 20000 --duration 15s
   lab bench --throughput --shape client --pairs 3 --duration 10s
+  lab bench --throughput --shape open-loop --orderers 4 --rate 10000 --duration 12s
   lab bench --throughput --secure --pairs 5 --rate 30000 --duration 15s`
 
 func benchCommand(p *processRunner) *cobra.Command {

@@ -13,9 +13,10 @@ func TestShapesOfLoad(t *testing.T) {
 	peer := built.Path(t)
 	common := []string{"bench", "--throughput", "--peer-binary", peer, "--rate", "100", "--duration", "200ms"}
 	for want, args := range map[string][]string{
-		"Ratio of client to batches": {"--shape", "client", "--pairs", "1"},
-		"Ratio of peer to baseline":  {"--shape", "followers", "--pairs", "1", "--baseline", peer},
-		"| Grapevine | 100 |":        {"--shape", "restarted", "--fill", "50"},
+		"Ratio of client to batches":                         {"--shape", "client", "--pairs", "1"},
+		"Ratio of peer to baseline":                          {"--shape", "followers", "--pairs", "1", "--baseline", peer},
+		"| Grapevine | 100 |":                                {"--shape", "restarted", "--fill", "50"},
+		"| committed, 99 % within | changes of the leader |": {"--shape", "open-loop"},
 	} {
 		if r := lab(t, append(common, args...)...).Want(t, cli.ExitOK); !strings.Contains(r.Out, want) {
 			t.Errorf("%q: no %q in\n%s", args, want, r.Out)

@@ -166,6 +166,9 @@ func (r *peerRun) measure(ctx context.Context) (Row, error) {
 		load.Shape = cometbft.KeyValue
 		return measure(ctx, load, pids, r.notes, stores.settle)
 	}
+	if r.shape().isOpenLoop {
+		return r.measureOpenLoop(ctx, load, height, pids)
+	}
 
 	var from source = load
 	if r.shape().usesClient {

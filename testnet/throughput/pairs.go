@@ -76,12 +76,16 @@ func (r Row) microseconds() float64 {
 func writePairs(w io.Writer, o Options, runs [2][]Row) error {
 	fmt.Fprintf(w, "%d nodes with %d orderers are offered %.0f transactions a second with payloads of %d bytes for %v.\nMedians and ranges of %d runs:\n\n",
 		Nodes, o.Orderers, o.Rate, o.Size, o.Duration, len(runs[0]))
-	if err := report.WriteMarkdown(w, []report.Column[[]Row]{
+	table := []report.Column[[]Row]{
 		{Head: "network", Left: true, Cell: func(rows []Row) string { return rows[0].Network }},
 		medianColumn("committed a second", "%.0f", Row.Rate),
 		medianColumn("acknowledged, 95 % within (s)", "%.2f", func(r Row) float64 { return r.P95.Seconds() }),
 		medianColumn("processor time per transaction (µs)", "%.0f", Row.microseconds),
-	}, 1, runs[:]); err != nil {
+	}
+	if o.shape().isOpenLoop && o.Baseline != "" { // batches lack these figures
+		table = append(table, openLoopMedians...)
+	}
+	if err := report.WriteMarkdown(w, table, 1, runs[:]); err != nil {
 		return err
 	}
 	first, second := runs[0][0].Network, runs[1][0].Network

@@ -26,6 +26,7 @@ type shape struct {
 	name       string
 	isSingle   bool          // each transaction has its own request
 	usesClient bool          // callers of one client.Client wait for their commits; the rate means nothing
+	isOpenLoop bool          // see openLoad
 	senders    int           // 0: the usual number
 	followers  int           // streams of all transactions in JSON
 	restarts   bool          // all peers restart before the load
@@ -40,6 +41,7 @@ var shapes = []shape{
 	{name: "followers", followers: 20},
 	{name: "restarted", restarts: true},
 	{name: "large-blocks", interval: time.Second},
+	{name: "open-loop", isOpenLoop: true},
 }
 
 // callers is the number of concurrent single requests, or calls of the client.

@@ -7,6 +7,8 @@
 //	throughput.go  the measurement, and its table
 //	grapevine.go   the network of Grapevine peers
 //	shapes.go      other shapes of load than batches
+//	openloop.go    the shape that overloads the peers
+//	leanconn.go    its client
 //	pairs.go       two variants of Grapevine, instead of CometBFT
 //	comet.go       starts the validators of CometBFT
 //	kvstore.go     both systems with kvstore behind a socket
@@ -86,6 +88,10 @@ type Row struct {
 	P95       time.Duration // 95th percentile of the time from when transactions are due to their acknowledgement
 	Processor time.Duration // processor time of all nodes
 	Memory    int           // resident memory of the largest node at the end, in bytes
+
+	// Only the shape open-loop has these. Its Committed, Took and Processor cover only the time of the load.
+	commitP99     time.Duration // 99th percentile of the time from when accepted transactions are due to their commit
+	leaderChanges int
 }
 
 // Rate returns the committed transactions per second.
@@ -173,15 +179,14 @@ func measure(ctx context.Context, load source, pids []int, notes io.Writer, sett
 		fmt.Fprintf(notes, "   %d of %d accepted transactions were never committed\n", res.Accepted-committed, res.Accepted)
 	}
 	used := cputime.Now(pids).Since(before)
-	if share := used.Others(); share > disturbance {
-		fmt.Fprintf(notes, "   other programs used %.0f %% of the processors: repeat the measurement when they are idle\n", 100*share)
-	}
+	noteDisturbance(notes, used)
 	row := Row{
 		Offered:   float64(res.Offered) / res.Seconds,
 		Committed: committed,
 		Took:      time.Duration(res.Seconds*float64(time.Second)) + at.Sub(answered),
 		P95:       time.Duration(res.P95 * float64(time.Millisecond)),
 		Processor: used.Nodes,
+		Memory:    largestMemory(pids),
 	}
 	paced, hasRate := load.(traffic.Load)
 	if hasRate {
@@ -190,17 +195,32 @@ func measure(ctx context.Context, load source, pids []int, notes io.Writer, sett
 	if hasRate && row.Rate() > saturated*paced.Rate {
 		fmt.Fprintln(notes, "   this network has committed nearly all that it was offered: it may commit more at a higher rate")
 	}
-	for _, pid := range pids {
-		row.Memory = max(row.Memory, local.Process{PID: pid}.Memory())
-	}
 	return row, nil
+}
+
+func noteDisturbance(notes io.Writer, used cputime.Usage) {
+	if share := used.Others(); share > disturbance {
+		fmt.Fprintf(notes, "   other programs used %.0f %% of the processors: repeat the measurement when they are idle\n", 100*share)
+	}
+}
+
+// largestMemory returns the resident memory of the largest process.
+func largestMemory(pids []int) (bytes int) {
+	for _, pid := range pids {
+		bytes = max(bytes, local.Process{PID: pid}.Memory())
+	}
+	return bytes
 }
 
 // write writes the table, the ratio of the two networks, and the differences between them.
 func write(w io.Writer, o Options, rows []Row) error {
 	fmt.Fprintf(w, "%d nodes on %d processor cores, which get transactions with payloads of %d bytes for %v:\n\n",
 		Nodes, runtime.NumCPU(), o.Size, o.Duration)
-	if err := report.WriteMarkdown(w, columns, 1, rows); err != nil {
+	table := columns
+	if o.shape().isOpenLoop {
+		table = slices.Concat(columns, openLoopColumns)
+	}
+	if err := report.WriteMarkdown(w, table, 1, rows); err != nil {
 		return err
 	}
 	if len(rows) < 2 {

@@ -47,7 +47,7 @@ func (n *Node) ReplicaStatus() ordering.ReplicaStatus {
 }
 
 // NoteOverload does what the API does when a submission has waited long for the processor.
-func (n *Node) NoteOverload() { n.noteOverload() }
+func (n *Node) NoteOverload() { n.overload.note() }
 
 // APIStatus returns the status that the node passes to its API.
 func (n *Node) APIStatus() api.Status { return n.status() }

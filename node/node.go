@@ -75,7 +75,7 @@ type Node struct {
 	// The log and the metrics.
 	names             atomic.Pointer[p2p.Host]         // host, for the log, which may be used before the host is open
 	metrics           *prometheus.Registry             // this node's metrics only
-	overloadedAt      atomic.Pointer[time.Time]        // when a submission last waited long for the processor; nil: never
+	overload          overload                         // for the bottleneck
 	apiRefusals       *prometheus.CounterVec           // by Connect's code
 	certificateExpiry atomic.Pointer[func() time.Time] // for the metrics, which exist before the API; nil: it has none
 
@@ -351,7 +351,7 @@ func (n *Node) openAPI() error {
 		Restricted: n.cfg.APIRestricted,
 		Access:     n.cfg.APIAccess,
 		OnRefusal:  func(code string) { n.apiRefusals.WithLabelValues(code).Inc() },
-		OnOverload: n.noteOverload,
+		OnOverload: n.overload.note,
 
 		Genesis: n.cfg.Genesis,
 		Ledger:  n.ledger,

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -34,7 +35,7 @@ func (n *Node) throughput() ordering.Throughput {
 	isConfigured := t.Bottleneck == cutting.BlockSizeSetting || t.Bottleneck == cutting.NetworkMaximum
 	switch {
 	case isConfigured:
-	case n.isOverloaded():
+	case n.overload.isRecent():
 		t.Bottleneck = cutting.Processor
 	case n.host.IsLimitedByLoss():
 		t.Bottleneck = cutting.PacketLoss
@@ -42,11 +43,15 @@ func (n *Node) throughput() ordering.Throughput {
 	return t
 }
 
-func (n *Node) noteOverload() { n.overloadedAt.Store(new(time.Now())) }
+// overload records when a submission last waited long for the processor.
+type overload struct {
+	at atomic.Pointer[time.Time] // nil: never
+}
 
-// isOverloaded reports whether submissions have recently waited long for the processor.
-func (n *Node) isOverloaded() bool {
-	at := n.overloadedAt.Load()
+func (o *overload) note() { o.at.Store(new(time.Now())) }
+
+func (o *overload) isRecent() bool {
+	at := o.at.Load()
 	return at != nil && time.Since(*at) < cutting.BottleneckLasts
 }
 

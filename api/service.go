@@ -40,7 +40,11 @@ func invalid(format string, args ...any) error {
 
 // SubmitTxs implements apipbconnect.NodeHandler.
 func (n *node) SubmitTxs(ctx context.Context, req *connect.Request[apipb.SubmitTxsRequest]) (*connect.Response[apipb.SubmitTxsResponse], error) {
-	raw := req.Msg.Txs
+	raw, err := n.submittedTxs(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+
 	size := 0
 	for _, b := range raw {
 		size += len(b)

@@ -36,6 +36,7 @@ type SubmitTxsRequest struct {
 	Txs            [][]byte               `protobuf:"bytes,1,rep,name=txs,proto3" json:"txs,omitempty"`                                                    // canonical bytes; at most Limits.max_submit_txs and max_submit_bytes
 	Wait           *int64                 `protobuf:"varint,2,opt,name=wait,proto3,oneof" json:"wait,omitempty"`                                           // wait this long, a minute at most, until they are committed; earlier releases do not wait
 	PromptRefusals *bool                  `protobuf:"varint,3,opt,name=prompt_refusals,json=promptRefusals,proto3,oneof" json:"prompt_refusals,omitempty"` // do not wait if any of them is refused; only for a node whose status has this field set
+	Ids            []string               `protobuf:"bytes,4,rep,name=ids,proto3" json:"ids,omitempty"`                                                    // in place of txs, for such a node: transactions that it has; if it lacks one, the request fails with not_found
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -89,6 +90,13 @@ func (x *SubmitTxsRequest) GetPromptRefusals() bool {
 		return *x.PromptRefusals
 	}
 	return false
+}
+
+func (x *SubmitTxsRequest) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
 }
 
 type SubmitTxsResponse struct {
@@ -3939,7 +3947,7 @@ type GetStatusResponse struct {
 	BlockLimitBytes  uint64                 `protobuf:"varint,33,opt,name=block_limit_bytes,json=blockLimitBytes,proto3" json:"block_limit_bytes,omitempty"`  // the largest body that the next block may have; 0 unless this node makes the blocks
 	Ordering         string                 `protobuf:"bytes,34,opt,name=ordering,proto3" json:"ordering,omitempty"`                                          // the protocol of the orderers: solo, bft or raft; empty in releases up to 0.6.0
 	Fanout           uint32                 `protobuf:"varint,35,opt,name=fanout,proto3" json:"fanout,omitempty"`                                             // the setting fanout: to how many neighbours a block is pushed; 0: computed from the network's size
-	PromptRefusals   bool                   `protobuf:"varint,36,opt,name=prompt_refusals,json=promptRefusals,proto3" json:"prompt_refusals,omitempty"`       // the node knows this field of SubmitTxsRequest; false in releases up to 0.7.0
+	PromptRefusals   bool                   `protobuf:"varint,36,opt,name=prompt_refusals,json=promptRefusals,proto3" json:"prompt_refusals,omitempty"`       // the node knows prompt_refusals and ids of SubmitTxsRequest; false in releases up to 0.7.0
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5768,11 +5776,12 @@ var File_api_apipb_api_proto protoreflect.FileDescriptor
 
 const file_api_apipb_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/apipb/api.proto\x12\fgrapevine.v1\"\x88\x01\n" +
+	"\x13api/apipb/api.proto\x12\fgrapevine.v1\"\x9a\x01\n" +
 	"\x10SubmitTxsRequest\x12\x10\n" +
 	"\x03txs\x18\x01 \x03(\fR\x03txs\x12\x17\n" +
 	"\x04wait\x18\x02 \x01(\x03H\x00R\x04wait\x88\x01\x01\x12,\n" +
-	"\x0fprompt_refusals\x18\x03 \x01(\bH\x01R\x0epromptRefusals\x88\x01\x01B\a\n" +
+	"\x0fprompt_refusals\x18\x03 \x01(\bH\x01R\x0epromptRefusals\x88\x01\x01\x12\x10\n" +
+	"\x03ids\x18\x04 \x03(\tR\x03idsB\a\n" +
 	"\x05_waitB\x12\n" +
 	"\x10_prompt_refusals\"\\\n" +
 	"\x11SubmitTxsResponse\x123\n" +

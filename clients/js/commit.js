@@ -65,6 +65,8 @@ export class Incomplete extends Error {
 export class Commit {
   /** The number of attempts that are not proven to have had no effect. Only sendCommits changes it. */
   doubts = 0;
+  /** Some peer has taken it, so its ID may do for a repetition. */
+  isAcknowledged = false;
   isOpen = true;
   /** @type {Receipt | undefined} */
   #receipt;
@@ -134,17 +136,17 @@ export class Commit {
 }
 
 /**
- * Makes one request, and returns a verdict for each commit.
+ * Submits transactions to a peer, and returns a verdict for each commit.
  * @param {Peer} peer @param {Commit[]} commits @param {AbortSignal} [signal]
  * @param {boolean} [promptRefusals] The peer does not wait for commits if it refuses any transaction.
  */
 export async function sendCommits(peer, commits, signal, promptRefusals) {
-  const body = { txs: commits.map((commit) => toBase64(commit.tx)), wait: turn * 1e6, prompt_refusals: promptRefusals || undefined };
+  const options = { wait: turn * 1e6, prompt_refusals: promptRefusals || undefined };
   /** @type {Json[]} */
   let verdicts;
   for (const commit of commits) commit.doubts++;
   try {
-    ({ verdicts } = await peer.ask("/v1/txs", { body, signal, timeout: turn + answerTimeout, shape: verdictsShape }));
+    ({ verdicts } = await post(peer, commits, options, signal));
   } catch (error) {
     const hadNoEffect = error instanceof PeerError && error.noEffect && error !== signal?.reason;
     if (hadNoEffect) for (const commit of commits) commit.doubts--;
@@ -152,10 +154,33 @@ export async function sendCommits(peer, commits, signal, promptRefusals) {
   }
 
   if (verdicts.length !== commits.length || !commits.every((commit, i) => isVerdictOn(verdicts[i], commit))) throw peer.unreadable();
-  for (const [i, { status, code, in_doubt: inDoubt }] of verdicts.entries()) {
+  for (const [i, { id, status, code, in_doubt: inDoubt }] of verdicts.entries()) {
     if (status === "refused" && code !== "undetermined" && !inDoubt) commits[i].doubts--;
+    commits[i].id ||= id;
+    commits[i].isAcknowledged ||= status !== "refused";
   }
   return verdicts;
+}
+
+/**
+ * Sends the IDs of transactions if these may do, and otherwise their bytes.
+ * @param {Peer} peer @param {Commit[]} commits @param {Json} options @param {AbortSignal} [signal] @returns {Promise<Json>}
+ */
+async function post(peer, commits, options, signal) {
+  const request = { signal, timeout: turn + answerTimeout, shape: verdictsShape };
+  const mayUseIDs = peer.hasPromptRefusals && commits.every((commit) => commit.isAcknowledged);
+  if (mayUseIDs) {
+    try {
+      const ids = commits.map((commit) => commit.id);
+      return await peer.ask("/v1/txs", { ...request, body: { ids, ...options } });
+    } catch (error) {
+      const needsBytes = error instanceof PeerError && error.final;
+      if (!needsBytes) throw error;
+    }
+  }
+
+  const txs = commits.map((commit) => toBase64(commit.tx));
+  return peer.ask("/v1/txs", { ...request, body: { txs, ...options } });
 }
 
 /** @param {Json} verdict @param {Commit} commit */

@@ -351,7 +351,7 @@ export class Peer {
   checked = false;
   /** The client's, once this peer has been compared with it. */
   network = "";
-  /** It knows the field prompt_refusals. Releases up to 0.7.0 refuse a request that has it. */
+  /** It knows the fields prompt_refusals and ids. Releases up to 0.7.0 refuse a request that has them. */
   hasPromptRefusals = false;
   #queue = new Queue();
   /** @type {Record<string, string>} */

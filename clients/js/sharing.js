@@ -17,7 +17,7 @@ const statusWait = 1000; // ms for which calls wait for the status that another 
 
 /**
  * A request for several calls. It ends when the last of them has left.
- * @typedef {{calls: Set<Commit>, bytes: number, controller: AbortController, answer: Promise<Answer>}} SharedRequest
+ * @typedef {{calls: Set<Commit>, isAcknowledged: boolean, bytes: number, controller: AbortController, answer: Promise<Answer>}} SharedRequest
  */
 
 /**
@@ -28,8 +28,8 @@ const statusWait = 1000; // ms for which calls wait for the status that another 
 export class Sharing {
   #peer;
   #running = 0;
-  /** @type {SharedRequest | undefined} */
-  #gathering;
+  /** @type {Map<boolean, SharedRequest>} Acknowledged calls gather apart, since their request needs only IDs. */
+  #gathering = new Map();
 
   /** @param {Peer} peer */
   constructor(peer) {
@@ -41,7 +41,7 @@ export class Sharing {
    * @param {Commit} call @param {AbortSignal} [signal] @returns {Promise<Json>}
    */
   async submit(call, signal) {
-    const isLone = this.#running === 0 && !this.#gathering;
+    const isLone = this.#running === 0 && this.#gathering.size === 0;
     if (!isLone && call.tx.length <= maxSharedBytes / 2) {
       try {
         const shared = await this.#share(call, signal);
@@ -57,8 +57,8 @@ export class Sharing {
 
   /** @param {Commit} call @param {AbortSignal} [signal] */
   async #share(call, signal) {
-    if (!this.#gathering || !this.#mayJoin(this.#gathering, call)) this.#gathering = this.#newRequest();
-    const request = this.#gathering;
+    let request = this.#gathering.get(call.isAcknowledged);
+    if (!request || !this.#mayJoin(request, call)) request = this.#newRequest(call.isAcknowledged);
     request.calls.add(call);
     request.bytes += call.tx.length;
 
@@ -71,7 +71,7 @@ export class Sharing {
       return /** @type {Json} */ (later.get(call));
     } finally {
       request.calls.delete(call);
-      const isAbandoned = request.calls.size === 0 && request !== this.#gathering;
+      const isAbandoned = request.calls.size === 0 && !this.#isGathering(request);
       if (isAbandoned) request.controller.abort();
     }
   }
@@ -83,17 +83,24 @@ export class Sharing {
     return !isRepeated && request.bytes + call.tx.length <= maxSharedBytes;
   }
 
-  #newRequest() {
+  /** @param {SharedRequest} request */
+  #isGathering(request) {
+    return this.#gathering.get(request.isAcknowledged) === request;
+  }
+
+  /** @param {boolean} isAcknowledged */
+  #newRequest(isAcknowledged) {
     const pause = Math.min(Math.max(this.#running, 1) * gatherStep, maxGather);
     const gathered = new Promise((resolve) => setTimeout(resolve, pause));
     /** @type {SharedRequest} */
-    const request = { calls: new Set(), bytes: 0, controller: new AbortController(), answer: gathered.then(() => this.#run(request)) };
+    const request = { calls: new Set(), isAcknowledged, bytes: 0, controller: new AbortController(), answer: gathered.then(() => this.#run(request)) };
+    this.#gathering.set(isAcknowledged, request);
     return request;
   }
 
   /** @param {SharedRequest} request @returns {Promise<Answer>} */
   async #run(request) {
-    if (this.#gathering === request) this.#gathering = undefined;
+    if (this.#isGathering(request)) this.#gathering.delete(request.isAcknowledged);
     const calls = [...request.calls];
     const { signal } = request.controller;
     const promptRefusals = calls.length > 1 && this.#peer.hasPromptRefusals;

@@ -175,7 +175,7 @@ class Peer:
         self.headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
         self.checked = False  # it has shown the right network, and has not failed since
         self.network = ""  # the client's, once this peer has been compared with it
-        self.has_prompt_refusals = False  # it knows that field; releases up to 0.7.0 refuse a request that has it
+        self.has_prompt_refusals = False  # it knows that field and ids; releases up to 0.7.0 refuse a request that has them
         self.queue = _Queue()
 
     def _connection(self, timeout: float) -> http.client.HTTPConnection:

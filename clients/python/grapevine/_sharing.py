@@ -30,6 +30,7 @@ class Submission:
         self.tx = tx
         self.id = hashlib.sha256(tx).hexdigest()
         self.doubts: set[object] = set()  # the attempts that are not proven to have had no effect
+        self.is_acknowledged = False  # some peer has taken it, so its ID may do for a repetition
 
     @property
     def in_doubt(self) -> bool:
@@ -37,20 +38,15 @@ class Submission:
 
 
 def send(peer: Peer, submissions: Sequence[Submission], deadline: float, prompt_refusals: bool = False) -> list[Json]:
-    """Makes one request, and returns a verdict for each submission.
+    """Submits transactions to a peer, and returns a verdict for each submission.
 
     With prompt_refusals, the peer does not wait for commits if it refuses any transaction.
     """
-    wait = min(TURN, deadline - time.monotonic())
-    body = {"txs": [base64.b64encode(s.tx).decode() for s in submissions], "wait": max(1, int(wait * 1e9))}
-    if prompt_refusals:
-        body["prompt_refusals"] = True
-
     attempt = object()
     for submission in submissions:
         submission.doubts.add(attempt)  # beforehand, since a signal's handler can raise an exception anywhere
     try:
-        verdicts: list[Json] = peer.ask("/v1/txs", _VERDICTS_SHAPE, deadline, body, wait + ANSWER_TIMEOUT)["verdicts"]
+        verdicts: list[Json] = _post(peer, submissions, deadline, prompt_refusals)["verdicts"]
         if len(verdicts) != len(submissions) or not all(map(_is_verdict_on, verdicts, submissions)):
             raise peer.unreadable()
     except PeerError as error:
@@ -63,7 +59,29 @@ def send(peer: Peer, submissions: Sequence[Submission], deadline: float, prompt_
         had_no_effect = verdict["status"] == "refused" and verdict["code"] != "undetermined" and not verdict.get("in_doubt")
         if had_no_effect:
             submission.doubts.remove(attempt)
+        if verdict["status"] != "refused":
+            submission.is_acknowledged = True
     return verdicts
+
+
+def _post(peer: Peer, submissions: Sequence[Submission], deadline: float, prompt_refusals: bool) -> Json:
+    """Sends the IDs of transactions if these may do, and otherwise their bytes."""
+
+    def ask(body: Json) -> Json:
+        wait = min(TURN, deadline - time.monotonic())
+        body["wait"] = max(1, int(wait * 1e9))
+        if prompt_refusals:
+            body["prompt_refusals"] = True
+        return peer.ask("/v1/txs", _VERDICTS_SHAPE, deadline, body, wait + ANSWER_TIMEOUT)
+
+    may_use_ids = peer.has_prompt_refusals and all(s.is_acknowledged for s in submissions)
+    if may_use_ids:
+        try:
+            return ask({"ids": [s.id for s in submissions]})
+        except PeerError as error:
+            if not error.final:
+                raise
+    return ask({"txs": [base64.b64encode(s.tx).decode() for s in submissions]})
 
 
 def _is_verdict_on(verdict: Json, submission: Submission) -> bool:
@@ -84,6 +102,7 @@ class _Call:
 class _Request:
     """A request for several calls. A thread of its own sends it, so that it outlasts the timeout of any one of them."""
 
+    is_acknowledged: bool  # as all its submissions are
     calls: dict[Submission, _Call] = field(default_factory=dict)
     size: int = 0
     is_sent: bool = False
@@ -101,7 +120,7 @@ class Sharing:
         self._peer = peer
         self._lock = threading.Lock()  # guards all below, and requests until they are sent
         self._running = 0
-        self._gathering: _Request | None = None
+        self._gathering: dict[bool, _Request] = {}  # acknowledged calls gather apart, since their request needs only IDs
 
     def submit(self, submission: Submission, deadline: float) -> Json:
         """Returns the peer's verdict."""
@@ -121,20 +140,20 @@ class Sharing:
         """Adds a submission to the next request, unless it has to go alone."""
         size = len(submission.tx)
         with self._lock:
-            request = self._gathering
+            request = self._gathering.get(submission.is_acknowledged)
             is_lone = not self._running and not request
             if is_lone or size > _MAX_SHARED_BYTES / 2:
                 return None
 
             if not request or not request.may_take(submission):
-                request = _Request()
+                request = _Request(submission.is_acknowledged)
                 timer = threading.Timer(min(max(self._running, 1) * _GATHER_STEP, _MAX_GATHER), self._run, [request])
                 timer.daemon = True
                 try:
                     timer.start()
                 except RuntimeError:  # Python 3.12.0 to 3.12.2 refuse threads once the main thread has returned
                     return None
-                self._gathering = request
+                self._gathering[request.is_acknowledged] = request
 
             request.calls[submission] = call
             request.size += size
@@ -156,8 +175,8 @@ class Sharing:
     def _run(self, request: _Request) -> None:
         with self._lock:
             request.is_sent = True
-            if self._gathering is request:
-                self._gathering = None
+            if self._gathering.get(request.is_acknowledged) is request:
+                del self._gathering[request.is_acknowledged]
 
         prompt_refusals = len(request.calls) > 1 and self._peer.has_prompt_refusals
         rest = self._answer(request.calls, prompt_refusals)

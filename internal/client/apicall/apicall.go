@@ -143,6 +143,23 @@ type Wait struct {
 	Time time.Duration
 	// PromptRefusals means that a request does not wait if the node refuses any of its transactions.
 	PromptRefusals bool
+	// ByID means that a request only names its transactions. It fails if the node lacks one of them.
+	ByID bool
+}
+
+func (w Wait) request(txs []*block.Tx) *apipb.SubmitTxsRequest {
+	req := &apipb.SubmitTxsRequest{Wait: nanoseconds(w.Time)}
+	if w.PromptRefusals {
+		req.PromptRefusals = new(true)
+	}
+	for _, t := range txs {
+		if w.ByID {
+			req.Ids = append(req.Ids, t.ID().String())
+		} else {
+			req.Txs = append(req.Txs, t.Bytes())
+		}
+	}
+	return req
 }
 
 // SubmitWith is Submit with all options of the wait.
@@ -151,14 +168,7 @@ func (n *Node) SubmitWith(ctx context.Context, wait Wait, txs []*block.Tx) ([]*a
 	verdicts := make([]*apipb.TxVerdict, 0, len(txs))
 	for len(txs) > 0 {
 		count := SubmitBatch(txs)
-		req := &apipb.SubmitTxsRequest{Txs: make([][]byte, count), Wait: nanoseconds(wait.Time)}
-		if wait.PromptRefusals {
-			req.PromptRefusals = new(true)
-		}
-		for i, t := range txs[:count] {
-			req.Txs[i] = t.Bytes()
-		}
-		res, err := Call(ctx, n, n.RPC.SubmitTxs, req)
+		res, err := Call(ctx, n, n.RPC.SubmitTxs, wait.request(txs[:count]))
 		if err != nil {
 			if !attempts.InDoubt() {
 				err = noEffect{err}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxLookUps is the number of open calls up to which each looks its own transaction up, which saves uploading it again.
-	// Beyond it they repeat their submissions, which share requests.
+	// maxLookUps is the number of open calls up to which each looks its own transaction up. Beyond it they repeat their
+	// submissions by ID, which share requests.
 	maxLookUps = 32
 	// shortWait is how long a submission waits for the commit if look-ups follow. Most transactions then need a single request.
 	shortWait = time.Second
@@ -131,6 +131,8 @@ func (c *commit) settle(i int) bool {
 		c.slot.Progress()
 		return true
 	case c.prefersLookUp():
+		return true
+	case len(c.txs) == 1 && !c.peerTakesIDs(): // only a look-up saves another upload
 		return true
 	case v.Height == 0:
 		return v.Status == apicall.StatusCommitted // a release that does not wait gives the height only in a look-up

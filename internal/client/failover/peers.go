@@ -74,6 +74,7 @@ func New(cfg Config) *Peers {
 
 	p.sharing = make([]sharing, len(p.nodes))
 	for i := range p.sharing {
+		p.sharing[i].gathering = map[apicall.Wait]*sharedRequest{}
 		p.sharing[i].send = func(ctx context.Context, wait apicall.Wait, txs []*block.Tx) reply {
 			return p.request(ctx, i, wait, txs)
 		}

@@ -29,16 +29,16 @@ func isSharable(tx *block.Tx) bool { return tx.Size() <= maxSharedBytes/2 }
 // keeps its own tour, and so its retries and time limits.
 type sharing struct {
 	send              func(ctx context.Context, wait apicall.Wait, txs []*block.Tx) reply
-	hasPromptRefusals atomic.Bool // as the peer's last status says
+	hasPromptRefusals atomic.Bool // as the peer's last status says; it then takes IDs too
 
-	mu        sync.Mutex     // guards all below, and the calls of requests
-	running   int            // requests without an answer
-	gathering *sharedRequest // nil: none
+	mu        sync.Mutex                      // guards all below, and the calls of requests
+	running   int                             // requests without an answer
+	gathering map[apicall.Wait]*sharedRequest // only calls with the same options share a request
 }
 
 // sharedRequest is a request for several calls. It ends when the last of them has left.
 type sharedRequest struct {
-	wait   time.Duration
+	wait   apicall.Wait
 	calls  []*sharedCall // those that have neither left nor got a refusal
 	bytes  int
 	cancel context.CancelCauseFunc // nil: it is not sent yet
@@ -53,12 +53,13 @@ func (r *sharedRequest) remove(call *sharedCall) {
 }
 
 type sharedCall struct {
-	tx    *block.Tx
-	reply chan reply // has room for it
+	tx             *block.Tx
+	reply          chan reply  // has room for it
+	isAcknowledged atomic.Bool // the peer has taken it, and a second request waits for the commit
 }
 
 // submit returns the peer's reply to one transaction.
-func (s *sharing) submit(ctx context.Context, wait time.Duration, tx *block.Tx) reply {
+func (s *sharing) submit(ctx context.Context, wait apicall.Wait, tx *block.Tx) reply {
 	if ctx.Err() != nil {
 		return reply{err: context.Cause(ctx)}
 	}
@@ -66,14 +67,18 @@ func (s *sharing) submit(ctx context.Context, wait time.Duration, tx *block.Tx) 
 	request := s.join(call, wait)
 	if request == nil {
 		defer s.finish()
-		return s.send(ctx, apicall.Wait{Time: wait}, []*block.Tx{tx})
+		return s.send(ctx, wait, []*block.Tx{tx})
 	}
 
 	var got reply
 	select {
 	case got = <-call.reply:
 	case <-ctx.Done():
-		return s.leave(request, call, context.Cause(ctx))
+		got = s.leave(request, call, context.Cause(ctx))
+	}
+	got.isAcknowledged = call.isAcknowledged.Load()
+	if ctx.Err() != nil {
+		return got
 	}
 
 	// A proxy may have refused the request for its size. It or the application may also have failed on another call's payload.
@@ -82,27 +87,27 @@ func (s *sharing) submit(ctx context.Context, wait time.Duration, tx *block.Tx) 
 		return got
 	}
 
-	alone := s.send(ctx, apicall.Wait{Time: wait}, []*block.Tx{tx})
+	alone := s.send(ctx, wait, []*block.Tx{tx})
 	alone.inDoubt = alone.inDoubt || got.inDoubt || hasAppFailed && got.verdicts[0].GetInDoubt()
 	return alone
 }
 
 // join adds a call to the next request. If it returns nil, the caller sends a request of its own, and then calls finish.
-func (s *sharing) join(call *sharedCall, wait time.Duration) *sharedRequest {
+func (s *sharing) join(call *sharedCall, wait apicall.Wait) *sharedRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	size, r := call.tx.Size(), s.gathering
+	size, r := call.tx.Size(), s.gathering[wait]
 	isLone := s.running == 0 && r == nil
 	if isLone || !isSharable(call.tx) {
 		s.running++
 		return nil
 	}
 
-	fits := r != nil && r.wait == wait && r.bytes+size <= maxSharedBytes
+	fits := r != nil && r.bytes+size <= maxSharedBytes
 	if !fits || r.has(call.tx) { // a peer of 0.6.0 may refuse the second copy in a request, and commit the first
 		r = &sharedRequest{wait: wait}
-		s.gathering = r
+		s.gathering[wait] = r
 		time.AfterFunc(min(time.Duration(max(s.running, 1))*gatherStep, maxGather), func() { s.run(r) })
 	}
 	r.calls = append(r.calls, call)
@@ -122,15 +127,16 @@ func (s *sharing) run(r *sharedRequest) {
 	defer cancel(nil)
 
 	s.mu.Lock()
-	if s.gathering == r {
-		s.gathering = nil
+	if s.gathering[r.wait] == r {
+		delete(s.gathering, r.wait)
 	}
 	r.cancel = cancel
 	calls := slices.Clone(r.calls)
 	s.running++
 	s.mu.Unlock()
 
-	wait := apicall.Wait{Time: r.wait, PromptRefusals: len(calls) > 1 && s.hasPromptRefusals.Load()}
+	wait := r.wait
+	wait.PromptRefusals = len(calls) > 1 && s.hasPromptRefusals.Load()
 	whole := s.send(ctx, wait, txsOf(calls)) // without transactions it sends nothing
 	if wait.PromptRefusals && slices.ContainsFunc(whole.verdicts, isRefusal) {
 		calls, whole = s.awaitRest(ctx, r, calls, whole)
@@ -142,8 +148,8 @@ func (s *sharing) run(r *sharedRequest) {
 	}
 }
 
-// awaitRest delivers the refusals of a reply for which the peer has not waited. It repeats the request for the other calls,
-// and returns these with their reply. No new call joins them, so no further refusal can end their wait.
+// awaitRest delivers the refusals of a reply for which the peer has not waited. It submits the other calls' IDs,
+// and returns these calls with their reply. No new call joins them, so no further refusal can end their wait.
 func (s *sharing) awaitRest(ctx context.Context, r *sharedRequest, calls []*sharedCall, first reply) ([]*sharedCall, reply) {
 	var rest []*sharedCall
 	var taken []*apipb.TxVerdict
@@ -154,12 +160,13 @@ func (s *sharing) awaitRest(ctx context.Context, r *sharedRequest, calls []*shar
 			call.reply <- first.part(i)
 			continue
 		}
+		call.isAcknowledged.Store(true)
 		rest = append(rest, call)
 		taken = append(taken, first.verdicts[i])
 	}
 	s.mu.Unlock()
 
-	second := s.send(ctx, apicall.Wait{Time: r.wait}, txsOf(rest))
+	second := s.send(ctx, apicall.Wait{Time: r.wait.Time, ByID: true}, txsOf(rest))
 	second.inDoubt = true
 	for i, v := range second.verdicts {
 		if isRefusal(v) { // a full peer refuses even what it has

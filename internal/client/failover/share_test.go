@@ -46,6 +46,7 @@ func TestCallsJoinAndLeaveSharedRequests(t *testing.T) {
 					return reply{err: ctx.Err(), inDoubt: true}
 				}
 			}}
+			s.gathering = map[apicall.Wait]*sharedRequest{}
 
 			start := time.Now()
 			var calls sync.WaitGroup
@@ -54,7 +55,7 @@ func TestCallsJoinAndLeaveSharedRequests(t *testing.T) {
 				calls.Go(func() {
 					ctx, cancel := context.WithTimeout(t.Context(), want.timeout)
 					defer cancel()
-					r := s.submit(ctx, 0, tx)
+					r := s.submit(ctx, apicall.Wait{}, tx)
 					if got := (call{want.timeout, time.Since(start), r.inDoubt}); got != want {
 						t.Errorf("%s: call %d: got %v, want %v", name, i, got, want)
 					}

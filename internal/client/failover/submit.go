@@ -48,16 +48,18 @@ func (p *Peers) Submit(ctx context.Context, txs []*block.Tx, wait, patience time
 
 // submission is the state of one call of Submit or Commit. Its slices have an element for each transaction.
 type submission struct {
-	tour     *tour
-	txs      []*block.Tx
-	wait     time.Duration
-	verdicts []Verdict
-	refusals []int // how many peers in a row have refused it for a reason of their own
+	tour         *tour
+	txs          []*block.Tx
+	wait         time.Duration
+	verdicts     []Verdict
+	refusals     []int  // how many peers in a row have refused it for a reason of their own
+	acknowledged []bool // some peer has taken it, so its ID may do for a repetition
 }
 
 // newSubmission returns a submission, and the indexes of all its transactions.
 func (p *Peers) newSubmission(txs []*block.Tx, wait time.Duration) (*submission, []int) {
 	s := &submission{tour: p.newTour(), txs: txs, wait: wait, verdicts: make([]Verdict, len(txs)), refusals: make([]int, len(txs))}
+	s.acknowledged = make([]bool, len(txs))
 	all := make([]int, len(txs))
 	for i := range all {
 		all[i] = i
@@ -74,10 +76,11 @@ func (s *submission) send(ctx context.Context, open []int) (again []int, err err
 	for len(open) > 0 {
 		count := apicall.SubmitBatch(txs) // the time limit is for one request
 		err := s.tour.do(ctx, s.wait+uploadTime(txs[:count]), func(ctx context.Context, _ *apicall.Node) error {
-			got := s.request(ctx, txs[:count])
+			got := s.request(ctx, s.waitFor(open[:count]), txs[:count])
 			if got.inDoubt {
 				for _, i := range open[:count] {
 					s.verdicts[i] = Verdict{InDoubt: true} // an earlier refusal no longer holds
+					s.acknowledged[i] = s.acknowledged[i] || got.isAcknowledged
 				}
 			}
 			for k, v := range got.verdicts {
@@ -101,24 +104,39 @@ func (s *submission) send(ctx context.Context, open []int) (again []int, err err
 
 // reply is the outcome of one request: a verdict on each transaction, or an error.
 type reply struct {
-	verdicts []*apipb.TxVerdict
-	err      error
-	inDoubt  bool // the peer may have accepted the transactions without an answer
+	verdicts       []*apipb.TxVerdict
+	err            error
+	inDoubt        bool // the peer may have accepted the transactions without an answer
+	isAcknowledged bool // it had accepted them before the error
+}
+
+// waitFor returns the options of a request for the transactions with some indexes.
+func (s *submission) waitFor(indexes []int) apicall.Wait {
+	needsUpload := slices.ContainsFunc(indexes, func(i int) bool { return !s.acknowledged[i] })
+	return apicall.Wait{Time: s.wait, ByID: !needsUpload && s.peerTakesIDs()}
+}
+
+func (s *submission) peerTakesIDs() bool {
+	return s.tour.peers.sharing[s.tour.at].hasPromptRefusals.Load()
 }
 
 // request sends transactions to the peer in use. A single payload may share the request with those of other calls.
-func (s *submission) request(ctx context.Context, txs []*block.Tx) reply {
+func (s *submission) request(ctx context.Context, wait apicall.Wait, txs []*block.Tx) reply {
 	p, at := s.tour.peers, s.tour.at
 	if len(txs) == 1 && txs[0].Kind == block.KindPayload { // a change of the rules is exempt from admission only if it is alone
-		return p.sharing[at].submit(ctx, s.wait, txs[0])
+		return p.sharing[at].submit(ctx, wait, txs[0])
 	}
-	return p.request(ctx, at, apicall.Wait{Time: s.wait}, txs)
+	return p.request(ctx, at, wait, txs)
 }
 
-// request makes one request to the peer with an index.
+// request submits transactions to the peer with an index. If that refuses their IDs, it gets their bytes.
 func (p *Peers) request(ctx context.Context, at int, wait apicall.Wait, txs []*block.Tx) reply {
 	ctx, attempts := apiconn.Track(p.checking(ctx, at, 0))
 	verdicts, err := p.submitTo(ctx, at, wait, txs)
+	if wait.ByID && isFinal(err) {
+		wait.ByID = false
+		verdicts, err = p.submitTo(ctx, at, wait, txs)
+	}
 	return reply{verdicts: verdicts, err: err, inDoubt: attempts.Abandoned() || err != nil && MayHaveArrived(err)}
 }
 
@@ -142,6 +160,7 @@ func (s *submission) record(i int, v *apipb.TxVerdict) (again bool) {
 	wasUndetermined := s.verdicts[i].GetCode() == string(refusal.Undetermined) && code != refusal.Undetermined
 	mayBeAccepted := s.verdicts[i].InDoubt || wasUndetermined || v.GetInDoubt()
 	s.verdicts[i] = Verdict{v, mayBeAccepted && v.Status == apicall.StatusRefused && code != refusal.Expired}
+	s.acknowledged[i] = s.acknowledged[i] || !isRefusal(v)
 	s.tour.peers.observe(v.Height)
 	if code == refusal.Halted || code == refusal.NotAdmitted || code == refusal.Undetermined {
 		s.refusals[i]++

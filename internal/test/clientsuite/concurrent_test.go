@@ -45,11 +45,61 @@ func (s *submitter) promptRefusal() {
 	})
 }
 
+// wantFirstUpload adds the transactions whose bytes a submission contains to a set, which must not have them yet.
+func (s *submitter) wantFirstUpload(x exchange, seen *sync.Map) {
+	for _, raw := range x.peek().Txs {
+		if _, isRepeated := seen.LoadOrStore(string(raw), true); isRepeated {
+			s.Error("a transaction is uploaded again")
+			return
+		}
+	}
+}
+
+func (s *submitter) singleUpload() {
+	var isMet atomic.Bool
+	var seen sync.Map
+	s.connect(func(x exchange, txs []*block.Tx) bool {
+		s.wantFirstUpload(x, &seen)
+		isMet.CompareAndSwap(false, hasValues(txs, "even", "odd"))
+		return false
+	})
+	s.untilShared(&isMet, func() { s.submitEach(slices.Repeat([]string{"even", "odd"}, 10)...) })
+}
+
+// slowCommit answers each upload as if its wait had ended before the commit.
+func (s *submitter) slowCommit() {
+	var seen sync.Map
+	s.connect(func(x exchange, txs []*block.Tx) bool {
+		s.wantFirstUpload(x, &seen)
+		if x.peek().Ids != nil || s.Failed() {
+			return false
+		}
+		testkit.Must(s.world.plain.Submit(s.Context(), txs))
+		x.answerWith(txs, acceptedVerdict, acceptedVerdict)
+		return true
+	})
+	s.submitEach(make([]string, 50)...)
+	s.submitAll(make([]string, 2), "ok", "ok")
+}
+
+// forgottenList begins at a peer that acknowledges a list, and is then lost with it.
+func (s *submitter) forgottenList() {
+	var isLost atomic.Bool
+	s.connect(func(x exchange, txs []*block.Tx) bool {
+		if isLost.Swap(true) {
+			return false
+		}
+		x.answerWith(txs, acceptedVerdict, acceptedVerdict)
+		return true
+	})
+	s.submitAll(make([]string, 2), "ok", "ok")
+}
+
 func (s *submitter) olderPeer() {
 	var isMet atomic.Bool
 	s.isOld = true
 	s.connect(func(x exchange, txs []*block.Tx) bool {
-		if x.peek().PromptRefusals != nil {
+		if req := x.peek(); req.PromptRefusals != nil || req.Ids != nil {
 			s.Error("the request has a field that the peer does not know")
 		}
 		isMet.CompareAndSwap(false, hasValues(txs, "even", "odd"))

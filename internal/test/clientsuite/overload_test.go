@@ -41,11 +41,19 @@ func (p *slowPeer) GetStatus(context.Context, *connect.Request[apipb.GetStatusRe
 }
 
 func (p *slowPeer) SubmitTxs(_ context.Context, req *connect.Request[apipb.SubmitTxsRequest]) (*connect.Response[apipb.SubmitTxsResponse], error) {
+	var ids []block.ID
+	for _, raw := range req.Msg.Txs {
+		ids = append(ids, sha256.Sum256(raw))
+	}
+	for _, text := range req.Msg.Ids {
+		ids = append(ids, testkit.Must(block.ParseID(text)))
+	}
+
 	var times []time.Time
 	var needed time.Duration
 	wait := time.Duration(req.Msg.GetWait())
-	for _, raw := range req.Msg.Txs {
-		at := p.take(sha256.Sum256(raw))
+	for _, id := range ids {
+		at := p.take(id)
 		times = append(times, at)
 		needed = max(needed, time.Until(at))
 		if at.IsZero() && req.Msg.GetPromptRefusals() {

@@ -31,6 +31,8 @@ type submitter struct {
 	driver driver
 	count  int // of its payloads
 
+	uploaded sync.Map // its transactions, by the text of their IDs
+
 	// For connect:
 	patience float64 // in seconds; 0: the default
 	isOld    bool    // the status is that of release 0.7.0
@@ -48,7 +50,7 @@ func (s *submitter) connect(intercept interceptor) {
 			s.answerWithOldStatus(x)
 			return
 		}
-		if x.kind != "submit" || !intercept(x, x.peekTxs()) {
+		if x.kind != "submit" || !intercept(x, s.peekTxs(x)) {
 			next.ServeHTTP(w, r)
 		}
 	}))
@@ -71,9 +73,17 @@ func (x exchange) peek() *apipb.SubmitTxsRequest {
 	return x.decode(body, &apipb.SubmitTxsRequest{}).(*apipb.SubmitTxsRequest)
 }
 
-func (x exchange) peekTxs() (txs []*block.Tx) {
-	for _, raw := range x.peek().Txs {
-		txs = append(txs, testkit.Must(block.DecodeTx(raw)))
+// peekTxs returns the transactions that a submission contains or names.
+func (s *submitter) peekTxs(x exchange) (txs []*block.Tx) {
+	req := x.peek()
+	for _, raw := range req.Txs {
+		t := testkit.Must(block.DecodeTx(raw))
+		s.uploaded.Store(t.ID().String(), t)
+		txs = append(txs, t)
+	}
+	for _, id := range req.Ids {
+		t, _ := s.uploaded.Load(id)
+		txs = append(txs, t.(*block.Tx))
 	}
 	return txs
 }
@@ -303,20 +313,23 @@ func TestLargeRequestsWithSeveralTransactions(t *testing.T) {
 	w := newWorld(t)
 	for language, d := range startDrivers(t) {
 		for name, play := range map[string]func(*submitter){
-			"each call has its own outcome":         (*submitter).ownOutcomes,
-			"a repetition goes apart":               (*submitter).repeatedTransaction,
-			"each call has its own time-out":        (*submitter).ownTimeouts,
-			"a shared answer is lost":               (*submitter).lostAnswer,
-			"a proxy refuses shared requests":       (*submitter).smallProxy,
-			"a list keeps its order":                (*submitter).inOrder,
-			"a list stops after a failed group":     (*submitter).failedGroup,
-			"a refusal does not undo an acceptance": (*submitter).refusedAfterAcceptance,
-			"a refusal waits for no commit":         (*submitter).promptRefusal,
-			"an older peer gets no new field":       (*submitter).olderPeer,
-			"few calls retry at a busy peer":        (*submitter).fewRetries,
-			"a call behind a refused one ends too":  (*submitter).behindRefusedCall,
-			"an interrupted list has its outcomes":  (*submitter).interruptedList,
-			"late results are requested together":   (*submitter).lateResults,
+			"each call has its own outcome":          (*submitter).ownOutcomes,
+			"a repetition goes apart":                (*submitter).repeatedTransaction,
+			"each call has its own time-out":         (*submitter).ownTimeouts,
+			"a shared answer is lost":                (*submitter).lostAnswer,
+			"a proxy refuses shared requests":        (*submitter).smallProxy,
+			"a list keeps its order":                 (*submitter).inOrder,
+			"a list stops after a failed group":      (*submitter).failedGroup,
+			"a refusal does not undo an acceptance":  (*submitter).refusedAfterAcceptance,
+			"a refusal waits for no commit":          (*submitter).promptRefusal,
+			"a refusal repeats no upload":            (*submitter).singleUpload,
+			"a slow commit repeats no upload":        (*submitter).slowCommit,
+			"a peer that lacks an ID gets the bytes": (*submitter).forgottenList,
+			"an older peer gets no new field":        (*submitter).olderPeer,
+			"few calls retry at a busy peer":         (*submitter).fewRetries,
+			"a call behind a refused one ends too":   (*submitter).behindRefusedCall,
+			"an interrupted list has its outcomes":   (*submitter).interruptedList,
+			"late results are requested together":    (*submitter).lateResults,
 		} {
 			t.Run(language+"/"+name, func(t *testing.T) { play(&submitter{T: t, world: w, driver: d}) })
 		}

@@ -88,6 +88,10 @@ func (a *againstFlags) comparison(flags *pflag.FlagSet, o bench.Options) (agains
 }
 
 func (a *againstFlags) cases(flags *pflag.FlagSet, o bench.Options) ([]against.Case, error) {
+	if flags.Changed("only") && len(o.Only) == 0 {
+		return nil, cli.Usagef("--only names no scenario: leave it out to compare all")
+	}
+
 	list := against.List{Path: againstList, Seed: a.seed, Drawn: drawnDir}
 	if flags.Changed("file") {
 		list.Path = o.File

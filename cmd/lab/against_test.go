@@ -29,6 +29,7 @@ func TestComparisonFailsForASlowerProgram(t *testing.T) {
 		{[]string{"--candidate", slower}, cli.ExitFailed, `WORSE +tiny +all p50 `},
 		{[]string{"--candidate", "false"}, cli.ExitFailed, `tiny: the new program FAILED`},
 		{[]string{"--candidate", filepath.Join(dir, "missing")}, cli.ExitNotFound, `^$`},
+		{[]string{"--only", ""}, cli.ExitUsage, `^$`},
 		{[]string{"--only", "huge"}, cli.ExitUsage, `^$`},
 	} {
 		args := append([]string{"bench", "--file", filepath.Join(dir, "list"), "--against", this}, c.args...)

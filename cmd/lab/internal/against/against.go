@@ -91,7 +91,13 @@ func (c Comparison) compare(ctx context.Context, of Case) Result {
 }
 
 func (c Comparison) needsSeed(r Result) bool {
-	isOpen := r.has(Undecided) && !r.has(Worse) && r.Seeds < maxSeeds
+	limit := maxSeeds
+	hasOutliers := slices.ContainsFunc(r.Differences, func(d Difference) bool { return d.Outliers > 0 })
+	if hasOutliers {
+		limit = maxOutlierSeeds
+	}
+
+	isOpen := r.has(Undecided) && !r.has(Worse) && r.Seeds < limit
 	return r.Seeds < c.MinSeeds || isOpen
 }
 

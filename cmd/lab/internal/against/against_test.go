@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/block"
+	"grapevine/cmd/internal/cli"
 	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -94,6 +96,78 @@ func TestChangesAreToldFromNoise(t *testing.T) {
 			t.Errorf("%+v: %d failures", c, failures)
 		}
 	}
+}
+
+func TestGrossChangesOfSomeSeedsAreWorse(t *testing.T) {
+	for name, change := range map[string]func(*Run){
+		"all p99":       func(r *Run) { r.Txs.AllP99 *= 4 },
+		"committed":     func(r *Run) { r.Txs.CommittedTxs /= 4 },
+		"failed checks": func(r *Run) { r.HasFailedChecks = true },
+	} {
+		everyThirdSeed := func(first uint64) Program {
+			return program(func(r *Run) {
+				if r.Seed%3 == first {
+					change(r)
+				}
+			})
+		}
+
+		if got := compare(t, ordinary, everyThirdSeed(1)); got.Err() == nil {
+			t.Errorf("%s: %v, want a failure", name, got)
+		}
+		if got := compare(t, everyThirdSeed(2), everyThirdSeed(1)); got.Err() != nil {
+			t.Errorf("%s: %v, although the old program has such runs too", name, got)
+		}
+	}
+}
+
+func TestMarginalChecksRarelyFlagTheSameProgram(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for _, share := range []float64{0.05, 0.2, 0.5, 0.8} {
+		marginal := program(func(r *Run) { r.HasFailedChecks = rng.Float64() < share })
+		failures := 0
+		for range 2000 {
+			if compare(t, marginal, marginal).Err() != nil {
+				failures++
+			}
+		}
+		if failures > 10 {
+			t.Errorf("with failed checks in %v of the runs, %d of 2,000 comparisons fail", share, failures)
+		}
+	}
+}
+
+// breaching returns a lab program that reports a breach.
+func breaching(t *testing.T, breach string) Program {
+	path := filepath.Join(t.TempDir(), "lab")
+	script := "#!/bin/sh\necho '[{}]'\necho " + cli.ShellQuoted(breach) + " >&2\nexit 6\n"
+	testkit.NoError(t, os.WriteFile(path, []byte(script), 0o755))
+	return Lab(path)
+}
+
+func TestBrokenInvariantFailsAtOnce(t *testing.T) {
+	plan := &scenario.Plan{PeerPlans: make([]scenario.PeerPlan, 1)}
+	plan.Load.TxRate = 1
+	breaches := outcome.Judge(plan, &outcome.Outcome{
+		Peers:    make([]outcome.Peer, 1),
+		Blocks:   []outcome.Block{{Height: 1, ID: block.ID{1}}},
+		Arrivals: []outcome.Arrival{{Height: 1, ID: block.ID{1}}, {Height: 1, ID: block.ID{2}}},
+		LostTxs:  []string{"one"},
+	})
+	if len(breaches) != 4 {
+		t.Fatalf("got %q, want a breach of each invariant", breaches)
+	}
+
+	for _, breach := range breaches {
+		broken := breaching(t, breach)
+		err := compare(t, broken, broken)[0].NewErr
+		if err == nil || err.Error() != "seed 1: "+breach {
+			t.Errorf("got %v, want %s", err, breach)
+		}
+	}
+
+	late := breaching(t, "the tip, height 1, came late")
+	testkit.NoError(t, compare(t, late, late).Err())
 }
 
 func TestWhatAProgramCannotRunIsListed(t *testing.T) {

@@ -3,6 +3,7 @@ package against
 import (
 	"fmt"
 	"math"
+	"slices"
 )
 
 const (
@@ -14,6 +15,12 @@ const (
 	// A difference needs minSeeds, since counts often agree by chance in fewer. After maxSeeds it remains undecided.
 	minSeeds = 5
 	maxSeeds = 9
+
+	// An outlier is a new run that is outlierFactor times worse than every old one. The t-test takes it for noise, so outliers
+	// are counted. They get a case up to maxOutlierSeeds, in which the old program may show such a run too.
+	outlierFactor   = 3
+	minOutliers     = 6 // for the verdict Worse
+	maxOutlierSeeds = 18
 )
 
 // criticalT has the quantile 0.999 of Student's t-distribution, by the number of seeds. It is so strict because a
@@ -25,7 +32,7 @@ type Verdict int
 
 // The verdicts, the gravest first.
 const (
-	Worse     Verdict = iota // by more than the margin, and beyond the noise
+	Worse     Verdict = iota // by more than the margin, and beyond the noise; or by its outliers
 	Better                   // likewise
 	Undecided                // the means differ, but not with statistical significance
 	Same
@@ -38,6 +45,7 @@ type Difference struct {
 	Figure   string
 	Old, New string // the means, with their unit
 	Verdict  Verdict
+	Outliers int
 }
 
 // pair has the runs of both programs with one seed.
@@ -54,7 +62,7 @@ func differences(pairs []pair) []Difference {
 
 		verdict := f.judge(before, after)
 		if verdict != Same {
-			found = append(found, Difference{f.name, fmt.Sprintf(f.format, mean(before)), fmt.Sprintf(f.format, mean(after)), verdict})
+			found = append(found, Difference{f.name, fmt.Sprintf(f.format, mean(before)), fmt.Sprintf(f.format, mean(after)), verdict, f.outliers(before, after)})
 		}
 	}
 	return found
@@ -72,13 +80,43 @@ func (f figure) values(pairs []pair) (before, after []float64) {
 	return before, after
 }
 
-// judge is a paired t-test of the ratios' logarithms. The event world needs it too: it repeats exactly, but any change of
-// the code shuffles its random choices as a new seed would.
+// outliers returns how many new values are far worse than the worst old one.
+func (f figure) outliers(before, after []float64) int {
+	count := 0
+	for _, value := range after {
+		factor := f.ratio(value, slices.Max(before))
+		if f.isMoreBetter {
+			factor = f.ratio(slices.Min(before), value)
+		}
+		if factor >= outlierFactor {
+			count++
+		}
+	}
+	return count
+}
+
+func (f figure) ratio(a, b float64) float64 { return max(a, f.floor) / max(b, f.floor) }
+
+// judge returns the verdict on the means, unless outliers contradict it.
 func (f figure) judge(before, after []float64) Verdict {
+	verdict := f.judgeMeans(before, after)
+	outliers := f.outliers(before, after)
+	switch {
+	case verdict == Worse, outliers >= minOutliers:
+		return Worse
+	case outliers > 0:
+		return Undecided
+	}
+	return verdict
+}
+
+// judgeMeans is a paired t-test of the ratios' logarithms. The event world needs it too: it repeats exactly, but any change of
+// the code shuffles its random choices as a new seed would.
+func (f figure) judgeMeans(before, after []float64) Verdict {
 	seeds := len(before)
 	logRatios := make([]float64, seeds)
 	for i := range seeds {
-		logRatios[i] = math.Log(max(after[i], f.floor) / max(before[i], f.floor))
+		logRatios[i] = math.Log(f.ratio(after[i], before[i]))
 	}
 	shift := mean(logRatios)
 	change := math.Abs(math.Expm1(shift))

@@ -21,7 +21,7 @@ type Run struct {
 	HasFailedChecks bool
 }
 
-// Program runs a case with a seed.
+// Program runs a case with a seed. A crash or a broken invariant is an error.
 type Program func(ctx context.Context, of Case, seed uint64) (Run, error)
 
 // stopTimeout is how long an interrupted program has to remove its files.
@@ -45,6 +45,10 @@ func Lab(path string) Program {
 			return Run{}, fmt.Errorf("%w: %s", err, firstError(stderr.String()))
 		}
 
+		if breach := brokenInvariant(stderr.String()); breach != "" {
+			return Run{}, errors.New(breach)
+		}
+
 		var rows []outcome.Row
 		err = json.Unmarshal(stdout.Bytes(), &rows)
 		if err != nil || len(rows) != 1 {
@@ -52,6 +56,26 @@ func Lab(path string) Program {
 		}
 		return Run{rows[0], hasFailedChecks}, nil
 	}
+}
+
+// invariants are the checks of outcome.Judge that no bad luck excuses. Released programs name them only in their text.
+var invariants = []string{
+	"different blocks at a height",
+	"accepted blocks that the orderer did not make",
+	"heights out of order",
+	"acknowledged transactions that are not in the chain exactly once",
+}
+
+// brokenInvariant returns the first line of lab's standard error that reports one, or "".
+func brokenInvariant(stderr string) string {
+	for line := range strings.Lines(stderr) {
+		for _, invariant := range invariants {
+			if strings.Contains(line, invariant) {
+				return strings.TrimSpace(line)
+			}
+		}
+	}
+	return ""
 }
 
 // firstError returns the line of lab's standard error that names the cause. Notes may precede it, and hints or stacks follow.

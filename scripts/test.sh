@@ -87,10 +87,24 @@ export GOGC=${GOGC:-400}
 # By default each test program with the race detector sleeps for a second at its end.
 export GORACE=${GORACE:-atexit_sleep_ms=0}
 
+# Runs a long command. Bash would delay its traps until the end of one in the foreground.
+interruptible() {
+	"$@" &
+	wait $!
+}
+
+# Ends that command, waits until it has cleaned up, and exits with a code.
+stop() {
+	local pid
+	for pid in $(jobs -p); do kill "$pid" 2>/dev/null; done
+	wait
+	exit "$1"
+}
+
 work=$(mktemp -d)
 trap 'rm -rf -- "$work"' EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+trap 'stop 130' INT
+trap 'stop 143' TERM
 
 # Paths are never patterns or lists of words: the tests' temporary directories have brackets, a space and a letter that is not ASCII.
 export TMPDIR="$work/t [é]"
@@ -127,7 +141,7 @@ runs() {
 build_programs() {
 	echo 'building the programs'
 	export CLITEST_PROGRAMS=$work/programs
-	go build -o "$CLITEST_PROGRAMS/" ./cmd/peer ./cmd/lab ./examples/kvstore && chmod a+x "$CLITEST_PROGRAMS"
+	interruptible go build -o "$CLITEST_PROGRAMS/" ./cmd/peer ./cmd/lab ./examples/kvstore && chmod a+x "$CLITEST_PROGRAMS"
 }
 
 can_detect_races() { [[ $(go env CGO_ENABLED) == 1 ]] && command -v "$(go env CC)" >/dev/null; }
@@ -141,7 +155,8 @@ if runs race large soak clients; then note_missing; fi
 
 red=0
 if runs short race large soak clients browser; then build_programs || red=1; fi
-go build -o "$work/suite" ./scripts/suite && SUITE_WORK=$work "$work/suite" "${flags[@]}" "${steps[@]}" || red=1
+export SUITE_WORK=$work
+interruptible go build -o "$work/suite" ./scripts/suite && interruptible "$work/suite" "${flags[@]}" "${steps[@]}" || red=1
 
 if [[ -s $work/skipped ]]; then
 	sort -u "$work/skipped"

@@ -14,7 +14,12 @@ tests=(':!*.test.js' ':!*/test_*.py')
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/grapevine
 mkdir -p "$cache" || exit
 
-files() { git ls-files --cached --others --exclude-standard -z -- "$@"; }
+files() {
+	git ls-files --cached --others --exclude-standard -z -- "$@" |
+		while IFS= read -r -d '' file; do
+			[[ ! -e $file ]] || printf '%s\0' "$file" # Git also lists deleted files
+		done
+}
 
 # Prints the directory with some tools, which depends on their versions. A function installs them, unless an earlier run has.
 tools() (

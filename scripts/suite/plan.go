@@ -64,6 +64,10 @@ func (p planner) ofChange(files []string) []job {
 		steps = append(steps, stepsFor(file)...)
 	}
 
+	// For these, go test only compiles the code.
+	untested := slices.DeleteFunc(slices.Clone(p.packages), func(p *goPackage) bool { return p.hasTests || !c.affects(p) })
+	affected = append(affected, untested...)
+
 	ordinary := goTest("edited", "go test", edited, "-skip", longName.String())
 	return sorted(slices.Concat(ordinary, p.longTests(edited), shortTests(affected), p.ofSteps(steps)))
 }

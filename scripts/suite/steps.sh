@@ -10,7 +10,12 @@ skipped=77
 skip() { printf 'skipped %s\n' "$1" >>"$work/skipped"; }
 
 # Lists the Go files that people wrote, committed or not.
-sources() { git ls-files --cached --others --exclude-standard -z -- '*.go' ':!*.pb.go' ':!*.connect.go'; }
+sources() {
+	git ls-files --cached --others --exclude-standard -z -- '*.go' ':!*.pb.go' ':!*.connect.go' |
+		while IFS= read -r -d '' file; do
+			[[ ! -e $file ]] || printf '%s\0' "$file" # Git also lists deleted files
+		done
+}
 
 # Lists the packages whose tests have a line that matches.
 packages_where() {

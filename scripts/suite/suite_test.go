@@ -1,11 +1,14 @@
 package main
 
 import (
+	"bufio"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"grapevine/internal/test/testkit"
@@ -134,5 +137,60 @@ func TestChangeHasEditedDeletedAndNewFiles(t *testing.T) {
 	got, err := changedFiles(t.Context(), base)
 	if want := []string{"deleted", "edited", "new é"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+}
+
+func TestChangeBuildsPackagesWithoutTests(t *testing.T) {
+	p := inModule(t, map[string]string{
+		"edited/a.go":            "var _ = missing",
+		"library/a.go":           "",
+		"user/a.go":              `import library "example.org/m/library"; var _ = library.Removed`,
+		"scripts/suite/steps.sh": "#!/bin/sh\n",
+	})
+
+	var out testkit.Buffer
+	results := runQueue(t.Context(), p.ofChange([]string{"edited/a.go", "library/a.go"}), 2, &out)
+	err := summarize(&out, results)
+	if err == nil || !out.HasLine("undefined: missing") || !out.HasLine("undefined: library.Removed") {
+		t.Errorf("got %v, want both errors of the compiler:\n%s", err, &out)
+	}
+}
+
+func TestFormatIgnoresDeletedFiles(t *testing.T) {
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("git is not installed")
+	}
+	steps := testkit.Must(filepath.Abs("steps.sh"))
+	inModule(t, map[string]string{"kept.go": "", "removed.go": ""})
+	testkit.Must(outputOf(t.Context(), "git", "init", "--quiet"))
+	testkit.Must(outputOf(t.Context(), "git", "add", "."))
+	testkit.NoError(t, os.Remove("removed.go"))
+
+	t.Setenv("SUITE_WORK", t.TempDir())
+	_, err := outputOf(t.Context(), steps, "format")
+	testkit.NoError(t, err)
+}
+
+func TestSignalEndsTheRun(t *testing.T) {
+	// As "go build -o PATH" it copies itself there. As that program it waits for the signal.
+	const fake = `#!/bin/sh
+		[ "$1" != build ] || exec cp "$0" "$3"
+		trap 'echo stopped; exit 1' TERM
+		echo running
+		for _ in $(seq 600); do sleep 0.1; done`
+	dir := t.TempDir()
+	testkit.NoError(t, os.WriteFile(filepath.Join(dir, "go"), []byte(fake), 0o755))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+
+	cmd := exec.CommandContext(t.Context(), "../test.sh", "format")
+	out := bufio.NewReader(testkit.Must(cmd.StdoutPipe()))
+	testkit.NoError(t, cmd.Start())
+	testkit.Must(out.ReadString('\n'))
+	testkit.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+
+	rest := testkit.Must(io.ReadAll(out))
+	err := cmd.Wait()
+	if string(rest) != "stopped\n" || cmd.ProcessState.ExitCode() != 143 {
+		t.Errorf("got %q and %v, want a stopped run and the exit code 143", rest, err)
 	}
 }

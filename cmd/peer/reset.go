@@ -48,6 +48,8 @@ peer ledger reset.`,
 		state := "has no " + strings.Join(parts, " and no ")
 		if len(moves) == 0 {
 			state += ", and was not changed"
+		} else {
+			state += " now"
 		}
 		result := repairResult{Home: home, SetAside: moves}
 		return out.Print(cmd, result, func(w io.Writer) { result.table(w, state) })
@@ -56,7 +58,7 @@ peer ledger reset.`,
 }
 
 func checkParts(_ *cobra.Command, parts []string) error {
-	const want = "want results, verdict, snapshots or snapshots/NAME; for the ledger, use peer ledger reset"
+	const want = "want results, verdict, snapshots or snapshots/NAME with the directory of a snapshot; for the ledger, use peer ledger reset"
 	if len(parts) == 0 {
 		return fmt.Errorf("no part is named: %s", want)
 	}

@@ -11,7 +11,7 @@ import (
 // entriesOf returns the entries of a home that belong to a part, or nil if there is no such part.
 func entriesOf(part string) (entries []string) {
 	part = strings.TrimSuffix(part, "/")
-	isOneSnapshot := path.Dir(part) == homefile.Snapshots && part == path.Clean(part)
+	isOneSnapshot := path.Dir(part) == homefile.Snapshots && part == path.Clean(part) && path.Base(part) != homefile.Unreadable
 	switch {
 	case part == homefile.Results, part == homefile.Snapshots, isOneSnapshot:
 		entries = []string{part}

@@ -42,6 +42,12 @@ func putIntoImage(t *testing.T, home string) {
 
 func TestResetKeepsTheRecordOfAFailedRestore(t *testing.T) {
 	dir := homeWithFiles(t, "snapshots/4-a/manifest snapshots/unreadable")
+	for _, part := range []string{"snapshots/unreadable", "snapshots/unreadable/"} {
+		if _, err := Reset(dir, part); err == nil {
+			t.Errorf("%s is taken for a snapshot", part)
+		}
+	}
+
 	for range 2 {
 		testkit.Must(Reset(dir, "snapshots"))
 		wantEntries(t, filepath.Join(dir, "snapshots"), "snapshots.old-1 unreadable")

@@ -6,7 +6,7 @@ import { createInterface } from "node:readline";
 
 import * as grapevine from "grapevine-client";
 
-import { answerTimeout, Peer } from "./peers.js";
+import { answerTimeout, Peer, PeerError, Uplink } from "./peers.js";
 
 /** @import { Client, Entry, Json, Receipt } from "grapevine-client" */
 
@@ -54,6 +54,15 @@ const calls = {
   },
   cancel: async ({ client }) => controllers.get(client).abort(new grapevine.Expired("the transaction has expired")),
   skip: async ({ seconds }) => void (skipped += 1000 * seconds),
+  async "upload-times"() {
+    const uplink = new Uplink();
+    const timeOut = () => uplink.upload(50_000, () => Promise.reject(new PeerError("", { silent: true })));
+    await Promise.allSettled([timeOut(), timeOut()]);
+
+    const times = [];
+    for (const bytes of [0, 50_000, 50_000]) times.push(await uplink.upload(bytes, async (ms) => `${ms / 1000}`));
+    return { value: times.join(" ") };
+  },
   height: async (_, client, options) => ({ height: await client.height(options) }),
   get: async ({ path }, client, options) => ({ value: JSON.stringify(await client.get(path, options)) }),
   sign: async ({ payload }, client, options) => ({ tx: base64(await client.sign(payload, options)) }),

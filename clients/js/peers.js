@@ -345,6 +345,30 @@ class Queue {
   }
 }
 
+/** Decides how long uploads may take. They share one link, so those that have timed out together would otherwise do so again. */
+export class Uplink {
+  #running = 0; // bytes
+  #backlog = 0; // the most bytes that were running at a time-out, until the last running upload succeeds
+
+  /** Calls send with the ms that an upload may take. @param {number} bytes @param {(time: number) => Promise<string>} send */
+  async upload(bytes, send) {
+    if (bytes === 0) return send(0);
+
+    this.#running += bytes;
+    try {
+      const answer = await send(Math.max(bytes, this.#backlog) / uploadRate);
+      const isLast = this.#running === bytes;
+      if (isLast) this.#backlog = 0;
+      return answer;
+    } catch (error) {
+      if (error instanceof PeerError && error.silent) this.#backlog = Math.max(this.#backlog, this.#running);
+      throw error;
+    } finally {
+      this.#running -= bytes;
+    }
+  }
+}
+
 /** The API of one peer. */
 export class Peer {
   /** It has shown the right network, and has not failed since. */
@@ -354,6 +378,7 @@ export class Peer {
   /** It knows the fields prompt_refusals and ids. Releases up to 0.7.0 refuse a request that has them. */
   hasPromptRefusals = false;
   #queue = new Queue();
+  #uplink = new Uplink();
   /** @type {Record<string, string>} */
   #headers = {};
 
@@ -379,9 +404,13 @@ export class Peer {
   async ask(path, request) {
     await this.#queue.enter(request.signal);
     try {
-      let text = "";
-      for await (const part of this.#read(path, request)) text += part;
-      return this.#checked(this.#parse(text), request);
+      const body = request.body && JSON.stringify(request.body);
+      const answer = await this.#uplink.upload(body?.length ?? 0, async (uploadTime) => {
+        let text = "";
+        for await (const part of this.#read(path, request, body, uploadTime)) text += part;
+        return text;
+      });
+      return this.#checked(this.#parse(answer), request);
     } catch (error) {
       if (error instanceof PeerError && error.silent) this.#queue.fail(new PeerError(error.message, { noEffect: true }));
       throw error;
@@ -441,9 +470,9 @@ export class Peer {
 
   /**
    * Sends a request, and yields the text of the answer as it arrives.
-   * @param {string} path @param {Request} request
+   * @param {string} path @param {Request} request @param {string} [body]
    */
-  async *#read(path, { body, signal, timeout = answerTimeout, anyNetwork, isStream }) {
+  async *#read(path, { signal, timeout = answerTimeout, anyNetwork, isStream }, body, uploadTime = 0) {
     signal?.throwIfAborted();
     const controller = new AbortController(), abort = () => controller.abort();
     /** @type {<T>(promise: Promise<T>, extra?: number) => Promise<T>} */
@@ -454,9 +483,10 @@ export class Peer {
     signal?.addEventListener("abort", abort);
     try {
       const headers = body ? { ...this.#headers, "Content-Type": "application/json" } : this.#headers;
-      const init = { method: body ? "POST" : "GET", headers, body: body && JSON.stringify(body), signal: controller.signal };
+      const init = { method: body ? "POST" : "GET", headers, body, signal: controller.signal };
       const sent = this.ca ? fetchTrusting(this.ca, this.url + path, init) : fetch(this.url + path, { ...init, redirect: "manual" });
-      const response = await timed(sent, (init.body?.length ?? 0) / uploadRate), network = response.headers.get("Grapevine-Network");
+      const response = await timed(sent, uploadTime);
+      const network = response.headers.get("Grapevine-Network");
       if (network && !anyNetwork && network !== this.network) throw this.inOtherNetwork("a network", network);
       if (response.status !== 200 || !response.body) throw await timed(this.#refusal(response, isStream));
       const reader = response.body.getReader(), decoder = new TextDecoder();

@@ -69,10 +69,23 @@ def skip(seconds: float) -> None:
     time.monotonic = lambda: clock() + seconds
 
 
+def upload_times() -> Json:
+    uplink = grapevine._peers._Uplink()
+    with contextlib.suppress(TimeoutError), uplink.upload(50_000), uplink.upload(50_000):
+        raise TimeoutError
+
+    times = []
+    for size in 0, 50_000, 50_000:
+        with uplink.upload(size) as seconds:
+            times.append(f"{seconds:g}")
+    return {"value": " ".join(times)}
+
+
 def in_child(client: Any, r: Json) -> Json:
     """Submits in a child that is forked at the worst moment: while another thread holds all that a call can hold."""
     peers = client._peers
     locks = [peers.lock, peers.window._lock, peers.current.queue.changed, client._status._lock, client._sharing[peers.current]._lock]
+    locks.append(peers.current.uplink._lock)
     held, forked = threading.Event(), threading.Event()
 
     def hold() -> None:
@@ -121,6 +134,8 @@ def call(r: Json) -> Json:
             return receipt_of(clients[name].commit(base64.b64decode(r["tx"]), timeout=timeout))
         case "skip":
             skip(r["seconds"])
+        case "upload-times":
+            return upload_times()
         case "fork":
             return in_child(clients[name], r)
         case "cancel":  # as Ctrl-C does in the main thread

@@ -147,6 +147,39 @@ class _Queue:
                 self.changed.notify()
 
 
+class _Uplink:
+    """Decides how long uploads may take. They share one link, so those that have timed out together would otherwise do so again."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()  # guards all below
+        self._running = 0  # bytes
+        self._backlog = 0  # the most bytes that were running at a timeout, until the last running upload succeeds
+
+    @contextlib.contextmanager
+    def upload(self, size: int) -> Iterator[float]:
+        """Yields the seconds that an upload may take."""
+        if not size:
+            yield 0
+            return
+
+        with self._lock:
+            self._running += size
+            seconds = max(size, self._backlog) / UPLOAD_RATE
+        try:
+            yield seconds
+            with self._lock:
+                is_last = self._running == size
+                if is_last:
+                    self._backlog = 0
+        except TimeoutError:
+            with self._lock:
+                self._backlog = max(self._backlog, self._running)
+            raise
+        finally:
+            with self._lock:
+                self._running -= size
+
+
 class _StatusRequest:
     """A request that several calls await. It has no outcome if the call that made it has ended first."""
 
@@ -177,6 +210,7 @@ class Peer:
         self.network = ""  # the client's, once this peer has been compared with it
         self.has_prompt_refusals = False  # it knows that field and ids; releases up to 0.7.0 refuse a request that has them
         self.queue = _Queue()
+        self.uplink = _Uplink()
 
     def _connection(self, timeout: float) -> http.client.HTTPConnection:
         if not self.tls:
@@ -193,10 +227,11 @@ class Peer:
     def _open(self, path: str, body: Json | None, timeout: float, deadline: float) -> Iterator[http.client.HTTPResponse]:
         """Sends a request, and turns all failures into PeerError, also those of reading the answer."""
         method, data = ("GET", None) if body is None else ("POST", json.dumps(body).encode())
-        upload, connected = len(data or b"") / UPLOAD_RATE, False
+        size = len(data or b"")
+        connected = False
         via = f" through the proxy {self.proxy.hostname} of HTTPS_PROXY" if self.proxy else ""
         try:
-            with contextlib.closing(self._connection(_until(deadline, timeout))) as connection:
+            with self.uplink.upload(size) as upload, contextlib.closing(self._connection(_until(deadline, timeout))) as connection:
                 connection.connect()
                 connection.sock.settimeout(_until(deadline, timeout + upload))
                 connected = True
@@ -316,6 +351,7 @@ class Peers:
         self.asking = {}
         for peer in self.all:
             peer.queue = _Queue()
+            peer.uplink = _Uplink()
 
     def record(self, peer: Peer, status: Json) -> Json:
         """Notes a peer's status, or raises an error if it is that of another network."""

@@ -269,3 +269,10 @@ func (s *submitter) forkedChild() {
 	s.check(payload, s.call(request{Call: "fork", Payload: payload, Seconds: hang.Seconds()}), "ok")
 	s.submitEach("parent")
 }
+
+// sharedUplink lets two uploads of a second each time out together. A request without a body follows, and two such uploads.
+func (s *submitter) sharedUplink() {
+	if got := s.call(request{Call: "upload-times"}); got.Value != "0 2 1" {
+		s.Errorf("%s: the requests get %q seconds, want the time for both only in the first upload", got.Outcome, got.Value)
+	}
+}

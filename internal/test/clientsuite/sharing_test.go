@@ -336,6 +336,7 @@ func TestLargeRequestsWithSeveralTransactions(t *testing.T) {
 
 		if language != "go" { // its patience is tested in virtual time, and its requests have no queue to fill
 			t.Run(language+"/calls check a peer together", func(t *testing.T) { (&submitter{T: t, world: w, driver: d}).sharedCheck() })
+			t.Run(language+"/a retry gets more time", func(t *testing.T) { (&submitter{T: t, world: w, driver: d}).sharedUplink() })
 			t.Run(language+"/successes renew the patience", func(t *testing.T) { (&submitter{T: t, world: w, driver: d}).renewedPatience() })
 		}
 		if language == "python" {

@@ -34,6 +34,7 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 		if h.Coding != 0 {
 			d.prepareCoding()
 		}
+		d.view.lastVerified.Store(h.Height)
 		d.view.checkAgainstChain(h, m.Block.ID)
 	}
 	if h.Coding != 0 && !m.HasIDList { // ID list and body arrive as shards

@@ -27,6 +27,7 @@ type chainView struct {
 	firstAvailable   atomic.Uint64                      // height of the neighbours' oldest block if no member has the next block any more; otherwise 0
 	laterState       atomic.Pointer[chain.State]        // see Driver.LaterState; nil: there is none
 	highestSigned    atomic.Uint64                      // greatest height of an announced header
+	lastVerified     atomic.Uint64                      // height of the last new header that a reader has verified
 	isPaused         atomic.Bool                        // see protocol.Peer.IsPaused
 	outdatedSoftware atomic.Pointer[unknownChange]      // see reportOutdated; nil: this software can apply all changes so far
 }

@@ -18,7 +18,7 @@ import (
 func (d *Driver) onSeal(from wire.PeerID, m *message.Seal) error {
 	state := d.cfg.Ledger.State()
 	tip := state.Tip.Height
-	isWanted := finality.Wants(tip, m.Height) || finality.WantsAhead(tip, d.Progress().ChainHeight, d.view.highestSigned.Load(), m.Height)
+	isWanted := finality.Wants(tip, m.Height) || finality.WantsAhead(tip, d.Progress().ChainHeight, d.view.lastVerified.Load(), m.Height)
 	if !isWanted || d.blocks.seal(m.Block) != nil {
 		return nil
 	}

@@ -235,6 +235,7 @@ func (e *Engine) PeerUp(now time.Time, p wire.PeerID, tip uint64) {
 		e.puller.pullFrom(now, n)
 	}
 	e.puller.watchGap(now)
+	e.proveHeight(p, tip)
 }
 
 // PeerDown removes a neighbour.

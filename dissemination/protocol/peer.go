@@ -110,6 +110,7 @@ func (p *Peer) SetOrderers(o message.Orderers) {
 	}
 	p.fresh.SetOrderers(o)
 	p.spread.SetOrderers(o)
+	p.catchup.SetOrderers(p.self, o.Has)
 	if o.Has(p.self) { // the chain may be waiting for this peer
 		p.catchup.SetFaulty((len(o.Peers) - 1) / 3)
 	}

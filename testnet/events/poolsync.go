@@ -49,8 +49,11 @@ func (t *txDriver) reconcile(w *world) bool {
 func (t *txDriver) onInventory(w *world, from *peer, m *message.Inventory) {
 	var own, missing []uint64
 	if !t.core.IsPaused() {
-		own = t.inventory(w, from, txpace.IsNew(w.time(), t.connectedAt[from]))
-		missing = w.toRequest(t.peer, slices.Clone(m.Hashes))
+		isNew := txpace.IsNew(w.time(), t.connectedAt[from])
+		own = t.inventory(w, from, isNew)
+		if txpace.MayWant(isNew, t.peer.tip.Height, t.core.Progress().Target) {
+			missing = w.toRequest(t.peer, slices.Clone(m.Hashes))
+		}
 	}
 	t.reconciler.OnInventory(w.time(), from.id, m.Salt, m.Reply, missing)
 	if !m.Reply {

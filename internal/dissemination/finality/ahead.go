@@ -16,7 +16,7 @@ type aheadHeader struct {
 }
 
 // WantsAhead reports whether a seal with a claimed height is worth verifying as such a proof. Proven is the height of the best one
-// so far, and signed that of the highest verified header: a peer that lacks a change of the rules can verify no new header.
+// so far, and signed that of the last verified header: a peer that lacks a change of the rules can verify no new header.
 func WantsAhead(tip, proven, signed, height uint64) bool {
 	return signed > tip && height > max(tip, proven)
 }

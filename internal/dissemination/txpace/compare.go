@@ -3,6 +3,7 @@ package txpace
 import (
 	"time"
 
+	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/txs"
 )
 
@@ -11,6 +12,10 @@ import (
 func IsNew(now, connectedAt time.Time) bool {
 	return connectedAt.IsZero() || now.Sub(connectedAt) < txs.SettleAge
 }
+
+// MayWant reports whether a peer requests what it lacks of a neighbour's inventory. It leaves a new neighbour's to a later comparison if the
+// chain is claimed to be much longer, since the proof of that is on its way. Target is as in catchup.Progress.
+func MayWant(isNew bool, tip, target uint64) bool { return !isNew || target <= tip+catchup.Gap }
 
 // ordererComparisons is the maximum number of orderers that OrderersToCompare chooses.
 const ordererComparisons = 4

@@ -51,7 +51,7 @@ func (t *txDriver) onInventory(w *world, from *peer, m *message.Inventory) {
 	if !t.core.IsPaused() {
 		isNew := txpace.IsNew(w.time(), t.connectedAt[from])
 		own = t.inventory(w, from, isNew)
-		if txpace.MayWant(isNew, t.peer.tip.Height, t.core.Progress().Target) {
+		if txpace.MayWant(isNew, t.peer.tip.Height, from.tip.Height) {
 			missing = w.toRequest(t.peer, slices.Clone(m.Hashes))
 		}
 	}

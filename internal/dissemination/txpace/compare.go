@@ -13,9 +13,11 @@ func IsNew(now, connectedAt time.Time) bool {
 	return connectedAt.IsZero() || now.Sub(connectedAt) < txs.SettleAge
 }
 
-// MayWant reports whether a peer requests what it lacks of a neighbour's inventory. It leaves a new neighbour's to a later comparison if the
-// chain is claimed to be much longer, since the proof of that is on its way. Target is as in catchup.Progress.
-func MayWant(isNew bool, tip, target uint64) bool { return !isNew || target <= tip+catchup.Gap }
+// MayWant reports whether a peer requests what it lacks of a neighbour's inventory. It leaves that of a new neighbour which claims to be far
+// ahead to a later comparison, since the proof that this peer is behind is on its way.
+func MayWant(isNew bool, tip, neighbourTip uint64) bool {
+	return !isNew || neighbourTip <= tip+catchup.Gap
+}
 
 // ordererComparisons is the maximum number of orderers that OrderersToCompare chooses.
 const ordererComparisons = 4

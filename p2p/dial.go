@@ -55,6 +55,13 @@ func (d *dials) add(info peer.AddrInfo, linked bool) {
 	d.targets = slices.Insert(d.targets, i, &target{info: info, linked: linked})
 }
 
+// hasten makes the next dial to a target due, and keeps the following delays short.
+func (d *dials) hasten(now time.Time, p peer.ID) {
+	if t := d.find(p); t != nil && t.Failures > 0 {
+		t.next, t.Since = now, now
+	}
+}
+
 // remove removes a peer.
 func (d *dials) remove(p peer.ID) {
 	if i, ok := d.search(p); ok {

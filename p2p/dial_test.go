@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"grapevine/internal/p2p/upkeep"
+	"grapevine/p2p/membership"
 )
 
 func dialsOf(targets ...peer.AddrInfo) *dials {
@@ -159,6 +160,7 @@ func TestPeerstoreIsCleared(t *testing.T) {
 					a.addrs.bootstrap = mustParse(t, a, b.Addrs())
 				} else {
 					b.addrs.bootstrap = mustParse(t, b, a.Addrs())
+					b.cfg.Describe = func(i *membership.Info) { i.Addrs = nil } // or it would be dialled after its departure
 				}
 				t.Cleanup(func() { a.stop(t) })
 				a.start()

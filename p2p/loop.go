@@ -66,7 +66,7 @@ func (h *Host) loop(ctx context.Context) error {
 	if err := h.startMembership(time.Now()); err != nil {
 		return err
 	}
-	h.dialLastNeighbours(time.Now())
+	h.members.Remember(time.Now(), contactsOf(h.lastNeighbours))
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -96,7 +96,7 @@ func (h *Host) loop(ctx context.Context) error {
 			return err
 		}
 		for _, info := range h.dials.due(now) {
-			info = h.withOtherTransport(h.withSavedAddrs(info))
+			info = h.withOtherTransport(info)
 			h.running.Go(func() { h.dial(ctx, info) })
 		}
 		timer.Reset(time.Until(h.deadline()))
@@ -142,6 +142,9 @@ func (h *Host) handle(now time.Time, ev any) error {
 		if h.pairings.links[ev.link.id] != nil { // the link may have ended meanwhile
 			h.admission.joinMembership(now, ev.link)
 		}
+		if h.cfg.Network.isOrderer(ev.link.remote()) {
+			h.saveSoon()
+		}
 	case membershipReceived:
 		if d, ok := ev.msg.(*membership.Delta); ok { // the rules may have changed since checkRecords
 			d.Records = h.cfg.Network.admittedRecords(d.Records)
@@ -151,6 +154,7 @@ func (h *Host) handle(now time.Time, ev any) error {
 		ev(now)
 	case rulesChanged:
 		h.admission.onRulesChanged(now)
+		h.saveSoon()
 		return h.reserve()
 	case rivalProven:
 		return fmt.Errorf("%w: another node with the ID %s has been running since %s, as a signed reply from %s proves; stop one of the two nodes, or give this node a key of its own",

@@ -318,7 +318,7 @@ func (h *Host) applyMembership(now time.Time) error {
 				l.sendMembership(e.Message)
 			}
 		case membership.Connect:
-			h.connect(e.Contact)
+			h.connect(now, e.Contact)
 		case membership.Drain:
 			h.table.drain(PeerIDFromKey(e.Key), h.handler)
 		case membership.Release:
@@ -343,8 +343,8 @@ func (h *Host) applyMembership(now time.Time) error {
 	return nil
 }
 
-// connect starts to dial a peer, or updates the addresses at which the peer is dialled.
-func (h *Host) connect(c membership.Contact) {
+// connect starts to dial a peer, or dials it again at its current addresses.
+func (h *Host) connect(now time.Time, c membership.Contact) {
 	id, err := peer.Decode(string(PeerIDFromKey(c.Key)))
 	if err != nil {
 		return // not a valid key: no peer can have this key
@@ -357,6 +357,7 @@ func (h *Host) connect(c membership.Contact) {
 	}
 	linked := h.pairings.byPeer[wire.PeerID(id.String())] != nil
 	h.dials.add(info, linked)
+	h.dials.hasten(now, id)
 }
 
 // release stops dialling a peer, and closes the connections to the peer that this host has dialled. It does

@@ -61,14 +61,14 @@ func (n Network) names(p peer.ID) bool {
 	return err == nil && n.rules().Names(key)
 }
 
+func (n Network) isOrderer(p peer.ID) bool {
+	key, err := keyOf(p)
+	return err == nil && n.rules().IsOrderer(key)
+}
+
 // isFellow reports whether this host and a peer are both orderers. Orderers vote over direct connections.
 func (c *Config) isFellow(p peer.ID) bool {
-	r := c.Network.rules()
-	if !r.IsOrderer(c.Key.Public()) {
-		return false
-	}
-	key, err := keyOf(p)
-	return err == nil && r.IsOrderer(key)
+	return c.Network.rules().IsOrderer(c.Key.Public()) && c.Network.isOrderer(p)
 }
 
 func (n Network) validate() error {

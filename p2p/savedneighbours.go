@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+	ma "github.com/multiformats/go-multiaddr"
 
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
@@ -19,17 +20,19 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// A host stores the addresses of some neighbours. With these addresses the host can rejoin the network when no bootstrap
-// peer is reachable, or when all peers restart at the same time.
+// A host stores the addresses of all orderers and of some neighbours, and the membership core dials those that are missing. So the host
+// rejoins the network when no bootstrap peer or name server is reachable, or when all peers restart at the same time.
 
-// NeighboursFile is the name of the file in Config.Dir that contains the addresses of the stored neighbours. Each line is a
-// multiaddr as in Config.Bootstrap.
+// NeighboursFile is the name of the file in Config.Dir that contains the addresses of the stored neighbours and orderers. Each line
+// is a multiaddr as in Config.Bootstrap.
 const NeighboursFile = homefile.Neighbours
 
 const (
-	// maxSavedNeighbours is the maximum number of stored neighbours (a guess). A single neighbour that still runs
+	// maxSavedNeighbours is the maximum number of stored neighbours besides the orderers (a guess). A single neighbour that still runs
 	// suffices. With many stored neighbours, dials to unreachable ones would delay dials to other peers.
 	maxSavedNeighbours = 8
+	// maxSavedAddrs is the maximum number of stored addresses of a peer. Those of a record leave room for resolved and earlier ones.
+	maxSavedAddrs = 2 * membership.MaxAddrs
 	// firstSaveAfter is the time from the start to the first save. The time is short, since the host may be stopped
 	// soon. Each further interval is twice as long as the previous one, up to saveEvery.
 	firstSaveAfter = time.Second
@@ -117,41 +120,61 @@ func (h *Host) Expected() (list []wire.PeerID) {
 	return list
 }
 
-// dialLastNeighbours suggests the stored neighbours of the last run to the membership core, which dials them.
-func (h *Host) dialLastNeighbours(now time.Time) {
-	for _, info := range h.lastNeighbours {
+// contactsOf converts stored peers for the membership core.
+func contactsOf(list []peer.AddrInfo) (contacts []membership.Contact) {
+	for _, info := range list {
 		if key, err := keyOf(info.ID); err == nil {
-			h.members.Suggest(now, membership.Contact{Key: key, Addrs: addrTexts(info.Addrs)})
+			contacts = append(contacts, membership.Contact{Key: key, Addrs: addrTexts(info.Addrs)})
+		}
+	}
+	return contacts
+}
+
+// saveSoon restarts the intervals between saves, since there may be a new address of an orderer.
+func (h *Host) saveSoon() {
+	select {
+	case h.saveDue <- struct{}{}:
+	default:
+	}
+}
+
+// awaitSave waits until a save is due, or ctx is done. It returns the next interval.
+func (h *Host) awaitSave(ctx context.Context, interval time.Duration) time.Duration {
+	due := time.After(interval)
+	for {
+		select {
+		case <-ctx.Done():
+			return interval
+		case <-due:
+			return min(2*interval, saveEvery)
+		case <-h.saveDue:
+			if interval > firstSaveAfter {
+				interval = firstSaveAfter
+				due = time.After(interval)
+			}
 		}
 	}
 }
 
-// withSavedAddrs adds the stored addresses of a bootstrap peer whose dial has failed, for example because no name server
-// answers. The membership core ignores suggestions for such a peer.
-func (h *Host) withSavedAddrs(info peer.AddrInfo) peer.AddrInfo {
-	saved := slices.IndexFunc(h.lastNeighbours, func(other peer.AddrInfo) bool { return other.ID == info.ID })
-	if saved < 0 || !h.addrs.isBootstrap(info.ID) || !h.dials.hasFailed(info.ID) {
-		return info
-	}
-	return peer.AddrInfo{ID: info.ID, Addrs: slices.Concat(info.Addrs, h.lastNeighbours[saved].Addrs)}
-}
-
-// saveNeighbours regularly selects the neighbours to store, and writes the file if they have changed.
+// saveNeighbours regularly selects the peers to store. If they have changed, it tells the membership core, and writes the file.
 func (h *Host) saveNeighbours(ctx context.Context) {
 	selected := h.lastNeighbours
 	savedText := "" // the content of the file
-	for wait := firstSaveAfter; ; wait = min(2*wait, saveEvery) {
-		select {
-		case <-ctx.Done():
+	for interval := firstSaveAfter; ; {
+		interval = h.awaitSave(ctx, interval)
+		selected = slices.Concat(h.orderersToSave(selected), h.neighboursToSave(selected))
+		if ctx.Err() != nil { // a host that stops has no membership table, so the selection may be incomplete
 			return
-		case <-time.After(wait):
 		}
-		selected = h.neighboursToSave(selected)
 		text := addrLines(selected)
 		if text == savedText {
 			continue
 		}
-		if err := durable.Replace(filepath.Join(h.cfg.Dir, NeighboursFile), []byte(text), 0o600); err != nil {
+
+		contacts := contactsOf(selected)
+		h.post(call(func(now time.Time) { h.members.Remember(now, contacts) }))
+
+		if err := h.writeNeighbours(text); err != nil {
 			h.log.Warn("cannot save the neighbours", "err", err)
 			continue
 		}
@@ -159,10 +182,43 @@ func (h *Host) saveNeighbours(ctx context.Context) {
 	}
 }
 
+func (h *Host) writeNeighbours(text string) error {
+	if h.cfg.Dir == "" {
+		return nil
+	}
+	return durable.Replace(filepath.Join(h.cfg.Dir, NeighboursFile), []byte(text), 0o600)
+}
+
+// orderersToSave returns the other orderers that have a known address, in any state. Their earlier addresses stay until a dial has proved
+// a current one.
+func (h *Host) orderersToSave(lastSelected []peer.AddrInfo) (out []peer.AddrInfo) {
+	for _, key := range h.cfg.Network.rules().Orderers {
+		p := PeerIDFromKey(key)
+		id, err := peer.Decode(string(p))
+		if err != nil || id == h.self {
+			continue
+		}
+
+		l := h.table.neighbourLink(p)
+		addrs := h.currentAddrsOf(p, l)
+
+		isProven := l != nil && l.outbound()
+		earlier := slices.IndexFunc(lastSelected, func(info peer.AddrInfo) bool { return info.ID == id })
+		if !isProven && earlier >= 0 {
+			addrs = append(addrs, addrTexts(lastSelected[earlier].Addrs)...)
+		}
+
+		if info := storable(id, addrs); len(info.Addrs) > 0 {
+			out = append(out, info)
+		}
+	}
+	return out
+}
+
 // neighboursToSave selects the neighbours with the longest connections, since these neighbours are the most likely to stay
 // (Maymounkov and Mazières, Kademlia, 2002, §2.1). Neighbours that this host has dialled come first, since they are reachable.
 // So an attacker cannot make other peers store its address by dialling them. If there are too few neighbours, peers from the
-// last selection are added.
+// last selection are added. The result has no orderers.
 func (h *Host) neighboursToSave(lastSelected []peer.AddrInfo) []peer.AddrInfo {
 	links := slices.DeleteFunc(h.table.neighbourLinks(), func(l *link) bool { // a stranger is not stored, but a member of later rules stays
 		return !l.admitted.Load() && !slices.ContainsFunc(lastSelected, func(i peer.AddrInfo) bool { return i.ID == l.remote() })
@@ -181,11 +237,17 @@ func (h *Host) neighboursToSave(lastSelected []peer.AddrInfo) []peer.AddrInfo {
 		if len(out) == maxSavedNeighbours {
 			break
 		}
-		if info := h.addrsOf(l); len(info.Addrs) > 0 {
+		if h.cfg.Network.isOrderer(l.remote()) {
+			continue
+		}
+		if info := storable(l.remote(), h.currentAddrsOf(l.peer, l)); len(info.Addrs) > 0 {
 			out = append(out, info)
 		}
 	}
 	for _, info := range lastSelected {
+		if h.cfg.Network.isOrderer(info.ID) {
+			continue
+		}
 		state := h.Member(wire.PeerID(info.ID.String())).State
 		isDeparted := state == membership.Dead.String() || state == membership.Left.String()
 		hasCurrentView := len(links) > 0 // without neighbours, the states are outdated
@@ -197,20 +259,38 @@ func (h *Host) neighboursToSave(lastSelected []peer.AddrInfo) []peer.AddrInfo {
 	return out
 }
 
-// addrsOf returns a neighbour's valid addresses: the address at which this host has dialled it, and those in its member
-// record.
-func (h *Host) addrsOf(l *link) peer.AddrInfo {
-	out := peer.AddrInfo{ID: l.remote()}
-	addrs := h.Member(l.peer).Addrs
-	if l.outbound() {
-		addrs = append([]string{l.conn.RemoteMultiaddr().String()}, addrs...)
+// currentAddrsOf returns the addresses in a peer's member record, and those that its link shows, which need no DNS. The link may be nil.
+func (h *Host) currentAddrsOf(p wire.PeerID, l *link) []string {
+	published := h.Member(p).Addrs
+	if l == nil {
+		return published
 	}
+	remote := l.conn.RemoteMultiaddr()
+	if l.outbound() {
+		return append([]string{remote.String()}, published...)
+	}
+
+	// The source port of an inbound connection may be temporary, but the peer's names probably resolve to its IP address.
+	sourceIP, _ := ma.SplitFirst(remote)
+	var resolved []string
+	for _, text := range published {
+		if a, err := ma.NewMultiaddr(text); err == nil && nameOf(a) != (dnsName{}) {
+			_, transport := ma.SplitFirst(a)
+			resolved = append(resolved, sourceIP.Encapsulate(transport).String())
+		}
+	}
+	return append(published, resolved...)
+}
+
+// storable returns the first maxSavedAddrs valid and distinct addresses of a peer.
+func storable(id peer.ID, addrs []string) peer.AddrInfo {
+	out := peer.AddrInfo{ID: id}
 	for _, a := range addrs {
 		info, err := peer.AddrInfoFromString(fmt.Sprintf("%s/p2p/%s", a, out.ID))
 		if err != nil || info.ID != out.ID || len(info.Addrs) != 1 {
 			continue // an invalid address in the member record
 		}
-		if addr := info.Addrs[0]; !slices.ContainsFunc(out.Addrs, addr.Equal) {
+		if addr := info.Addrs[0]; len(out.Addrs) < maxSavedAddrs && !slices.ContainsFunc(out.Addrs, addr.Equal) {
 			out.Addrs = append(out.Addrs, addr)
 		}
 	}

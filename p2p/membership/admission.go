@@ -7,7 +7,7 @@ import (
 	"grapevine/block"
 )
 
-// mayDial reports whether a bootstrap or suggested peer may be dialled.
+// mayDial reports whether a peer that is no live member may be dialled.
 func (c *Config) mayDial(k block.PublicKey) bool { return c.MayDial == nil || c.MayDial(k) }
 
 // AdmissionChanged removes the members that are no longer admitted. In contrast to dead members, they are neither reported

@@ -26,7 +26,7 @@ type Config struct {
 	Info Info
 	// Bootstrap are peers to connect to at the start.
 	Bootstrap []Contact
-	// MayDial reports whether Bootstrap and suggested peers may be dialled. Nil means that all of them may be dialled.
+	// MayDial reports whether a peer that is no live member may be dialled. Nil means that every peer may be dialled.
 	MayDial func(block.PublicKey) bool
 	// MaxMembers is the maximum number of members in the table; zero means the default, 16,384.
 	MaxMembers int
@@ -76,7 +76,7 @@ const (
 	progressPerSec      = 10
 	maxProgressInterval = 15 * time.Second
 	rotateEvery         = time.Minute      // time between replacements of a selected neighbour
-	retryEvery          = 30 * time.Second // time between dials of dead members, by which partitions heal
+	retryEvery          = 30 * time.Second // time between draws of missing peers to dial, by which partitions heal
 	reapEvery           = time.Second      // time between calls of reap
 	forcedDigest        = 16               // one in 16 exchanges continues although the checksums agree
 
@@ -98,7 +98,7 @@ type (
 		Message Message
 	}
 	// Connect asks the driver to keep a connection to a peer until Release. A later Connect to the same peer
-	// replaces the peer's addresses.
+	// replaces the peer's addresses, and ends the wait for the next dial.
 	Connect struct{ Contact }
 	// Release ends the effect of Connect.
 	Release struct{ Key block.PublicKey }

@@ -349,8 +349,8 @@ func (c *Core) mergeRecord(now time.Time, from block.PublicKey, r *Record) (newe
 	if m.verified && (addrsChanged || chainChanged) {
 		m.failedDials = 0
 	}
-	if addrsChanged && c.selection.wanted[r.Owner] {
-		c.net.emit(Connect{c.selection.withKnownAddrs(Contact{Key: m.Owner})})
+	if addrsChanged {
+		c.selection.renewConnect(r.Owner)
 	}
 	return nil
 }

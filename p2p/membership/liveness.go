@@ -80,6 +80,9 @@ func (c *Core) setState(now time.Time, m *member, s State) {
 	}
 	before, wasDeparted := m.state, m.departed()
 	c.view.change(m, func() { m.state, m.hidden = s, false })
+	if wasDeparted && !m.departed() && !m.linked {
+		c.selection.renewConnect(m.Owner)
+	}
 	if !m.verified {
 		return // the state comes from a record, which must not reset stateSince and failedDials: they limit how long a member stays tentative
 	}

@@ -63,3 +63,80 @@ func TestOrderersStayInTheTable(t *testing.T) {
 		}
 	}
 }
+
+// memberAmong returns a plain member that knows n others. The first of them is the orderer.
+func memberAmong(n int) *Core {
+	return known(n, func(c *Config) { c.Orderers = []block.PublicKey{simKey(0)} })
+}
+
+func TestMembersKeepDiallingAMissingOrderer(t *testing.T) {
+	orderer := Contact{simKey(0), []string{addrOf(0)}}
+	for name, lose := range map[string]func(*Core){
+		"dead": func(c *Core) { c.setState(start, c.view.get(orderer.Key), Dead) },
+		"left": func(c *Core) { c.setState(start, c.view.get(orderer.Key), Left) },
+		"only stored": func(c *Core) {
+			c.view.remove(orderer.Key)
+			c.Remember(start, []Contact{orderer})
+		},
+	} {
+		c := memberAmong(5)
+		c.PeerUp(start, simKey(1), addrOf(1))
+		lose(c)
+
+		for failures := range 2 * maxFailedDials {
+			c.selectNeighbours(start)
+			if !c.selection.wanted[orderer.Key] {
+				t.Errorf("%s: the orderer is not dialled after %d failures", name, failures)
+			}
+			c.DialFailed(start, orderer.Key)
+		}
+	}
+}
+
+// After a long absence, the driver would wait for up to half a minute.
+func TestReturnOfAnOrdererRenewsItsConnect(t *testing.T) {
+	c := memberAmong(5)
+	orderer := c.view.get(simKey(0))
+	c.setState(start, orderer, Left)
+	c.selectNeighbours(start)
+	c.Effects()
+
+	c.mergeRecord(start, simKey(1), &Record{Owner: orderer.Owner, Incarnation: 1, Version: 1, Info: orderer.Info})
+	for _, e := range c.Effects() {
+		if connect, ok := e.(Connect); ok && connect.Key == orderer.Owner {
+			return
+		}
+	}
+	t.Error("no Connect follows the orderer's new record")
+}
+
+// One member's draws stand for one draw at each live member. Many departed members do not take the orderer's turns.
+func TestFewMembersOfALargeNetworkDialAMissingOrderer(t *testing.T) {
+	const live, departed = 400, 600
+	c := memberAmong(live + departed)
+	for i := range departed {
+		c.setState(start, c.view.get(simKey(i)), Left)
+	}
+
+	diallers := 0
+	for range live {
+		want := map[block.PublicKey]Contact{}
+		c.selection.selectMissing(c.selection.retryDue, want)
+		if _, isDialled := want[simKey(0)]; isDialled {
+			diallers++
+		}
+	}
+	if diallers < retriers/2 || diallers > 2*retriers {
+		t.Errorf("%d members dial the orderer, want about %d", diallers, retriers)
+	}
+}
+
+// The member may be this peer's only way to the orderers.
+func TestMemberThatHasLeftIsRetried(t *testing.T) {
+	c := memberAmong(5)
+	c.setState(start, c.view.get(simKey(1)), Left)
+	c.selectNeighbours(start.Add(retryEvery))
+	if !c.selection.wanted[simKey(1)] {
+		t.Error("the member is not dialled")
+	}
+}

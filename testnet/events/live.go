@@ -274,7 +274,7 @@ func (l *liveMembership) applyEffects(w *world, p *peer) bool {
 		case membership.Connect:
 			if q := l.byKey[x.Key]; q == nil {
 				l.dialPhantom(w, p, x.Key)
-			} else if d.targets[q.number] == nil {
+			} else if t := d.targets[q.number]; t == nil || t.backoff.Failures > 0 {
 				d.targets[q.number] = &dialTarget{}
 				l.dial(w, p, q, 0)
 			}

@@ -6,6 +6,7 @@ package intercept
 
 import (
 	"context"
+	"net/netip"
 
 	"grapevine/block"
 	"grapevine/internal/p2p/request"
@@ -25,6 +26,8 @@ type Hooks struct {
 	Outgoing func(to wire.PeerID, lane wire.Lane, msg []byte) [][]byte
 	// Penalty sees each offence of a peer, and reports whether the host waives the penalty.
 	Penalty func(peer wire.PeerID, offence, detail string) (waive bool)
+	// Lookup resolves the names that the host dials, in place of net.Resolver.LookupNetIP.
+	Lookup func(ctx context.Context, family, name string) ([]netip.Addr, error)
 	// Censor reports whether the node keeps a transaction of a neighbour out of its pool. A node's CheckTx sees only those of its clients.
 	Censor func(*block.Tx) bool
 	// Requests runs beside the node until ctx is done, and may send any requests of state/1.

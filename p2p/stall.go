@@ -4,40 +4,42 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"grapevine/internal/p2p/upkeep"
 )
 
-// A QUIC connection can stall although its peer is reachable. For example, quic-go never lowers the size of its
-// packets, so it repeats them in vain after the path's MTU has fallen. A new connection would work at once.
+// A QUIC connection can stall although its peer is reachable. After an outage with a full congestion window, it waits
+// for its next probe, whose interval has doubled again and again. And quic-go never lowers the size of its packets, so
+// it repeats them in vain after the path's MTU has fallen. In both cases a new connection would work at once.
 //
 // The lanes' queues do not show a stall: they also stand still behind a slow receiver, and they are empty if the lost
-// message fits into the congestion window. QUIC's acknowledgements show it. But a stall in both directions looks like
-// an outage, which a connection should survive with its messages. So a connection is replaced after three findings:
+// message fits into the congestion window. QUIC's acknowledgements show it. But a slow connection must be kept, and one
+// that recovers from an outage should keep its messages. So a connection is replaced after three findings:
 //
 //  1. Its data is not acknowledged.
 //  2. A request in full packets gets no answer.
-//  3. The peer is reachable, and the connection still does not recover.
+//  3. A new handshake succeeds, and the connection still does not deliver.
 
-// Times are counted in samples, so that a pause of this process does not look like a stall.
+// Times are given in steps, which grow with the round trip: see upkeep.StallStep. They are measured by counting
+// samples, so that a pause of this process does not look like a stall.
 const (
-	stallSampleEvery = time.Second
-	// requestAt is the sample without progress at which the request is sent. A single one is usual after a loss.
-	requestAt = 2
-	// recoverySamples is how long a connection may take to recover once its peer is reachable, as after an outage (a
-	// guess: several retransmissions between continents).
-	recoverySamples = 3
+	// requestSteps is the time without progress after which the request is sent. A single step is usual after a loss.
+	requestSteps = 2
+	// fullLinkDelay is the growth of the round trip that shows a full link. A failover, even to a satellite, adds less.
+	fullLinkDelay = time.Second
 	// ackBytes is more than the size of a packet with only acknowledgements, which is not itself acknowledged.
 	ackBytes = 100
 	// fullPacketBytes is the size of the packets that every path has to carry (RFC 9000 §14).
 	fullPacketBytes = 1200
 )
 
-// stallStep is what a link has to do about its connection.
+// stallStep is what a link has to do about its connection, in rising order.
 type stallStep int
 
 const (
 	noStall       stallStep = iota // end all checks
 	nudge                          // send a small message, which QUIC's back-off does not delay
-	requestAnswer                  // also send a request in full packets
+	requestAnswer                  // also send a request in full packets, and repeat it if the peer gives up on it
 	tryHandshake                   // also try whether a new connection would work
 	replace                        // close the connection
 )
@@ -47,47 +49,53 @@ type stallDetector struct {
 	last      quic.ConnectionStats
 	awaitsAck bool // data has left since the last sample with acknowledgements
 	stalled   int  // number of samples since data began to wait for an acknowledgement
-	reachable int  // number of these samples since the peer has proved to be reachable
+	silent    int  // number of these samples without any packet from the peer, since the last acknowledgement
+	hasAsked  bool // the request in full packets is under way
 }
 
-// stallFindings are the results of the checks since the last sample.
+// stallFindings are the results of the checks since the stall began.
 type stallFindings struct {
 	isAnswered, hasHandshake bool
 }
 
-// sample must be called every stallSampleEvery.
+// sample must be called every upkeep.StallSampleEvery, and when the handshake has succeeded.
 func (d *stallDetector) sample(s quic.ConnectionStats, found stallFindings) stallStep {
 	last := d.last
 	d.last = s
+	lasts := func(samples, steps int) bool {
+		return time.Duration(samples)*upkeep.StallSampleEvery >= time.Duration(steps)*upkeep.StallStep(s.SmoothedRTT)
+	}
 
 	isSending := d.awaitsAck || hasSentData(last, s)
 	d.awaitsAck = isSending && !hasAcks(last, s)
 
 	isIdle := d.stalled == 0 && !isSending
-	if isIdle || d.hasProgressed(last, s) || found.isAnswered {
+	endsOutage := hasAcks(last, s) && lasts(d.silent, upkeep.SilentSteps)
+	if isIdle || endsOutage || d.hasProgressed(last, s) || found.isAnswered {
 		*d = stallDetector{last: s}
 		return noStall
 	}
 
-	d.stalled++
-	switch {
-	case d.stalled == requestAt:
-		return requestAnswer
-	case d.stalled < requestAt || !isSending: // flow control may hold back everything, including the request
-		return nudge
+	if isSending || !d.hasAsked { // flow control may hold back everything, including the request
+		d.stalled++
+	}
+	if !d.awaitsAck {
+		d.silent = 0
+	} else if s.PacketsReceived == last.PacketsReceived {
+		d.silent++
 	}
 
-	isReachable := d.reachable > 0 || found.hasHandshake || s.PacketsReceived > last.PacketsReceived
-	if !isReachable {
+	d.hasAsked = lasts(d.stalled, requestSteps)
+	seemsDead := lasts(d.silent, upkeep.SilentSteps) || lasts(d.stalled, upkeep.StalledSteps)
+	switch {
+	case !d.hasAsked:
+		return nudge
+	case !seemsDead:
+		return requestAnswer
+	case !found.hasHandshake:
 		return tryHandshake
 	}
-
-	d.reachable++
-	patience := recoverySamples + int(4*s.SmoothedRTT/stallSampleEvery) // behind a long queue, each step takes longer
-	if d.reachable > patience {
-		return replace
-	}
-	return nudge
+	return replace
 }
 
 // hasSentData reports whether a connection has sent a full packet's worth of data between two samples. One that flow
@@ -105,11 +113,13 @@ func hasAcks(before, after quic.ConnectionStats) bool {
 
 // hasProgressed reports whether data has arrived between two samples. If only small packets pass, the congestion window
 // never grows. There are acknowledgements, but most of them reveal the loss of large packets. Not all do, so they no
-// longer count once the request is under way, whose answer is the better proof.
+// longer count once the request is under way, whose answer is the better proof. On a full link they always count: it
+// explains the losses, and neither the request nor a new connection would fare better.
 func (d *stallDetector) hasProgressed(before, after quic.ConnectionStats) bool {
 	if after.CongestionWindow > before.CongestionWindow {
 		return true
 	}
 	hasLost := after.PacketsLost > before.PacketsLost
-	return d.stalled < requestAt && hasAcks(before, after) && !hasLost
+	isLinkFull := after.LatestRTT-after.MinRTT >= fullLinkDelay
+	return hasAcks(before, after) && (isLinkFull || !d.hasAsked && !hasLost)
 }

@@ -174,6 +174,72 @@ func recoversFromSmallerMTU(t *testing.T, pair *narrowPair, senders []int, size 
 	testkit.AtMost(t, "time until the messages arrive", time.Since(began), 10*time.Second)
 }
 
+// outage loses all packets for a time, at whose start each end sends a message. It returns how long the first new message then takes.
+func (p *narrowPair) outage(t *testing.T, length time.Duration, size int) time.Duration {
+	for from, s := range p.sockets {
+		s.lossPercent.Store(100)
+		p.send(from, wire.Blocks, strings.Repeat("a", size))
+	}
+	time.Sleep(length) // virtual
+
+	for _, s := range p.sockets {
+		s.lossPercent.Store(0)
+	}
+	connections := 0
+	return testkit.Wait(t, "a message arrives", func() bool {
+		if ups := count(p.nodes[0].history(), "up"); ups > connections {
+			connections = ups
+			p.send(0, wire.Txs, "after the outage")
+		}
+		return p.hasArrived(0, wire.Txs, "after the outage")
+	})
+}
+
+// With a full congestion window, only QUIC's next probe would revive the connection, many seconds after the outage.
+func TestFullConnectionIsReplacedSoonAfterAnOutage(t *testing.T) {
+	for _, seconds := range []time.Duration{5, 10, 20} {
+		synctest.Test(t, func(t *testing.T) {
+			pair := newNarrowPair(t, withJitter(t, 50*time.Millisecond), 50e6)
+			pair.discoverMTU(t)
+			took := pair.outage(t, seconds*time.Second, 100_000)
+			testkit.AtMost(t, "time from the outage's end to a message", took, 3*time.Second)
+		})
+	}
+}
+
+func TestConnectionThatRecoversFromAnOutageIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pair := newNarrowPair(t, withJitter(t, 50*time.Millisecond), 50e6)
+		pair.discoverMTU(t)
+		pair.outage(t, 10*time.Second, 3000)
+
+		time.Sleep(time.Minute) // longer than the time-outs of a handshake
+		pair.wantFirstConnection(t)
+	})
+}
+
+// Packets from the peer do not prove that a new connection would do better.
+func TestOnlyAHandshakeEndsASilentConnection(t *testing.T) {
+	var d stallDetector
+	s := quic.ConnectionStats{BytesSent: 140_000, PacketsSent: 100}
+	for i := range 20 {
+		s.PacketsReceived += uint64(i % 2)
+		if d.sample(s, stallFindings{}) == replace {
+			t.Fatalf("the connection is replaced at sample %d", i)
+		}
+	}
+
+	recovering := d
+	if step := d.sample(s, stallFindings{hasHandshake: true}); step != replace {
+		t.Errorf("step %d after the handshake, want a replacement", step)
+	}
+
+	s.LatestRTT, s.PacketsLost = time.Millisecond, 100
+	if step := recovering.sample(s, stallFindings{hasHandshake: true}); step != noStall {
+		t.Errorf("step %d after the handshake and an acknowledgement, want no stall", step)
+	}
+}
+
 func TestSlowConnectionIsKept(t *testing.T) {
 	testkit.Slow(t)
 	for name, c := range map[string]struct{ bitsPerSecond, lossPercent int }{
@@ -228,8 +294,8 @@ func TestBackPressureAfterALossIsNoStall(t *testing.T) {
 	s := quic.ConnectionStats{BytesSent: 140_000, PacketsSent: 100, PacketsLost: 1, LatestRTT: time.Millisecond}
 	for i := range 60 {
 		s.PacketsReceived++
-		if d.sample(s, stallFindings{}) == replace {
-			t.Fatalf("the connection is replaced at sample %d", i)
+		if d.sample(s, stallFindings{}) >= tryHandshake {
+			t.Fatalf("the connection is taken for dead at sample %d", i)
 		}
 	}
 }

@@ -30,7 +30,7 @@
 //   - Transaction pools are unlimited, and transactions never expire. A peer refuses requests only by a node's admission control.
 //     Blocks and watched batches take transactions in order of arrival, whereas the sources of a node's pool take turns.
 //   - Each datagram has a packet of its own. Slow start is paced like congestion avoidance, whereas quic-go paces it faster.
-//     A stalled connection recovers after fixed times (stall.go).
+//     A stalled connection recovers after computed times (stall.go).
 //   - An orderer never spreads a block again that it knows already. A node does so while it waits for votes, if it lacks the shards.
 //   - To model gossip, each peer floods transactions to 3 or 4 neighbours in a random connected mesh. This produces more copies and a
 //     lower p99 latency than real GossipSub.

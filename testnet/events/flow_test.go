@@ -187,7 +187,7 @@ func TestACutIsOutlived(t *testing.T) {
 	w.play(int64(150 * time.Millisecond))
 	w.peers[1].partition = 1
 	w.checkLinks()
-	w.play(int64(5 * time.Second))
+	w.play(int64(3 * time.Second))
 	if len(at) != 0 {
 		t.Fatal("a message passed a cut link")
 	}

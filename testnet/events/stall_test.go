@@ -17,7 +17,7 @@ func TestConnectionRecoversSoonAfterAnOutage(t *testing.T) {
 		f.send(w, wire.Txs, size, heard{&at})
 		w.play(w.now + int64(20*time.Second))
 		w.apply(scenario.Event{Kind: scenario.Heal, Peers: []int{1}})
-		w.play(w.now + int64(7*time.Second))
+		w.play(w.now + int64(3*time.Second))
 
 		now := w.peers[0].flow(1)
 		if isLost := len(at) == 0; now == nil || (now != f) != isReplaced || isLost != isReplaced {

@@ -97,12 +97,13 @@ func (w *world) checkLinks() {
 	for _, a := range w.peers {
 		for _, f := range a.flows {
 			k := pairOf(a, f.to)
-			_, wasDead := w.deadLinks[k]
+			diedAt, wasDead := w.deadLinks[k]
 			switch passes := w.passes(a, f.to); {
 			case passes && wasDead:
 				delete(w.deadLinks, k)
-				w.recoverFromOutage(f)
-				w.recoverFromOutage(f.to.flow(a.number))
+				outage := time.Duration(w.now - diedAt)
+				w.recoverFromOutage(f, outage)
+				w.recoverFromOutage(f.to.flow(a.number), outage)
 			case !passes && !wasDead:
 				w.deadLinks[k] = w.now
 				w.after(idleTimeout, handlerFunc(func(w *world) { w.expire(k) }))

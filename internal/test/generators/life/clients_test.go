@@ -82,8 +82,8 @@ func (c *clients) sign(key sig.Key, expiry uint64, size int) *block.Tx {
 	return key.SignTx(c.w.genesis.ID(), block.TxFields{Nonce: c.nonce.Add(1), Expiry: expiry, Payload: make([]byte, size)})
 }
 
-// submit submits a transaction to a peer, and reports whether the peer has acknowledged it.
-func (c *clients) submit(ctx context.Context, p *peer, t *block.Tx) bool {
+// submit submits transactions to a peer, and reports whether the peer has acknowledged any.
+func (c *clients) submit(ctx context.Context, p *peer, txs ...*block.Tx) bool {
 	if !p.runs() {
 		return false
 	}
@@ -91,17 +91,26 @@ func (c *clients) submit(ctx context.Context, p *peer, t *block.Tx) bool {
 		return false // it would make blocks that no peer with a sufficient keep gets
 	}
 	proc, height := p.process.Load(), p.height()
-	verdicts, err := proc.node.Submit(ctx, []*block.Tx{t})
-	if err != nil || verdicts[0].Status != mempool.Accepted && verdicts[0].Status != mempool.Duplicate {
+	verdicts, err := proc.node.Submit(ctx, txs)
+	if err != nil {
 		return false
 	}
-	if at := c.w.history.committedAt(t); verdicts[0].Status == mempool.Accepted && at != 0 && at <= height {
-		c.w.fail("a committed transaction is accepted again", "%v at height %d accepts transaction %s of block %d", p, height, t.ID().Short(), at)
+
+	var receipts []receipt
+	for i, t := range txs {
+		status := verdicts[i].Status
+		if at := c.w.history.committedAt(t); status == mempool.Accepted && at != 0 && at <= height {
+			c.w.fail("a committed transaction is accepted again", "%v at height %d accepts transaction %s of block %d", p, height, t.ID().Short(), at)
+		}
+		if status == mempool.Accepted || status == mempool.Duplicate {
+			receipts = append(receipts, receipt{t, p, proc.home, height})
+		}
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.receipts = append(c.receipts, receipt{t, p, proc.home, height})
-	return true
+	c.receipts = append(c.receipts, receipts...)
+	return len(receipts) > 0
 }
 
 // owed returns the receipts of the transactions that the network still has to commit. It need not commit those that have expired, that

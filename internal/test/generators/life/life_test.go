@@ -4,13 +4,15 @@
 // This package is for contributors.
 //
 // A life is a [setup] and a list of steps, each one of the [actions]. An action that the manual does not allow at that moment is
-// skipped. One peer, the anchor, stays reachable and keeps at least max_lifetime blocks, as the manual asks of some peer.
+// skipped. One peer, the anchor, keeps running, and keeps at least max_lifetime blocks, as the manual asks of some peer.
 //
 // These promises are checked:
 //
 //   - No transaction is in two blocks, no height has two blocks, and no peer's chain has a gap (history_test.go).
 //   - No peer fails, is refused at its start, penalizes another, or logs an error without a reason (peer_test.go, log_test.go).
 //   - While enough orderers are ready, a transaction is committed, and a ready peer follows the chain (progress_test.go).
+//   - After the last step only the faults among a quorum and some members are healed. These peers commit and agree without an
+//     operator (quorum_test.go), also after lasting outages (outages_test.go).
 //   - When all peers run, they become ready, commit each acknowledged transaction that has not expired, and fetch the old blocks that
 //     they should keep (progress_test.go).
 //   - With BFT no operator has to act while a quorum of the orderers has its state, and markers are no payloads (bft_test.go).
@@ -57,6 +59,8 @@ type setup struct {
 	LateSeconds     int      // the last orderer of the genesis is disconnected for so long at first
 	LoadMillis      int      // time between two new transactions
 	TimeoutMillis   []int    // block_timeout of each peer, repeated for further peers; zero or none: it is not set
+
+	Outages *outageSetup `json:",omitempty"`
 }
 
 // forgets reports whether all peers delete old blocks. Only then does a long absence differ from a short one.
@@ -77,6 +81,7 @@ func TestLargeLives(t *testing.T) {
 	counts := explore.Generator[setup, step]{
 		Seeds: []uint64{
 			6, 8, 9, 12, 13, 31, 61,
+			27,   // the orderers have to find each other without their bootstrap peer
 			689,  // ends with a wiped orderer, which always needs a marker
 			130,  // the only state is put back after a failed restore
 			760,  // two peers join while the only orderer is wrong
@@ -109,6 +114,9 @@ func TestLargeLives(t *testing.T) {
 	if explore.Fixed() && !t.Failed() && (counts["restores"] == 0 || counts["proofs"] == 0) {
 		t.Error("the lives lack restored snapshots, or proofs of results")
 	}
+	if explore.Fixed() && !t.Failed() && (counts[healedQuorums] == 0 || counts[retireAction] == 0) {
+		t.Error("the lives lack a quorum that is healed alone, or a bootstrap peer that is gone")
+	}
 	for _, name := range []string{"failed restores", "states put back", divergeAction, returnAction, tightDiskAction} {
 		if explore.Fixed() && !t.Failed() && counts[name] == 0 {
 			t.Errorf("the lives lack the mishap %q", name)
@@ -125,6 +133,10 @@ func live(t *testing.T, c explore.Case[setup, step]) {
 	}
 	w.isUp.Store(true)
 	w.beginArchive()
+	if c.Setup.Outages != nil {
+		w.pass(acquaintanceTime)
+	}
+
 	for _, s := range c.Steps {
 		w.logf("step %+v", s)
 		if actionNamed(t, s.Action).run(w, s) {
@@ -134,6 +146,8 @@ func live(t *testing.T, c explore.Case[setup, step]) {
 		}
 		w.pass(time.Duration(s.Millis) * time.Millisecond)
 	}
+	w.checkQuorumAlone()
+
 	w.logf("the operators bring all peers back")
 	w.settle()
 	w.checkCertificates()
@@ -146,6 +160,9 @@ func live(t *testing.T, c explore.Case[setup, step]) {
 // generate returns the life of a seed. Each life uses a random subset of the actions, and most steps concern one peer: some defects need
 // several steps of a few kinds, and other kinds would undo them (Groce et al., "Swarm Testing", 2012).
 func generate(seed uint64) (setup, []step) {
+	if hasOutages(seed) {
+		return generateOutages(seed)
+	}
 	if hasMishaps(seed) {
 		return generateMishaps(seed)
 	}

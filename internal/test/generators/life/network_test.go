@@ -32,6 +32,7 @@ type network struct {
 	genesis *genesis.Genesis
 	began   time.Time
 	links   *simlinks.Network
+	cuts    sync.Map // its keys are the routes that lose all packets
 	history history
 	clients *clients
 	isUp    atomic.Bool // all peers have been ready once
@@ -54,9 +55,7 @@ func newNetwork(t *testing.T, seed uint64, s setup) *network {
 	ledgerhook.DiskSpace = w.diskSpace
 	w.links = simlinks.New(
 		func(from, to int) time.Duration { return w.peerAt(from).latency + w.peerAt(to).latency },
-		func(from, to net.Addr, _ int) bool {
-			return !w.peerAt(simlinks.Host(from)).isConnected() || !w.peerAt(simlinks.Host(to)).isConnected()
-		},
+		w.isLost,
 	)
 	for i := range s.Peers {
 		p := w.addPeer(variant(i, s.Keeps...))
@@ -71,6 +70,16 @@ func newNetwork(t *testing.T, seed uint64, s setup) *network {
 	}
 	w.clients = startClients(w)
 	return w
+}
+
+// isLost reports whether a packet is dropped.
+func (w *network) isLost(source, destination net.Addr, _ int) bool {
+	if simlinks.Host(destination) == nowhere {
+		return true
+	}
+	from, to := w.peerAt(simlinks.Host(source)), w.peerAt(simlinks.Host(destination))
+	_, isCut := w.cuts.Load(route{from, to})
+	return isCut || !from.isConnected() || !to.isConnected()
 }
 
 func peerKey(number int) sig.Key { return sig.NewKey([32]byte{1, byte(number)}) }

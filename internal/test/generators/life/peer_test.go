@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -135,7 +136,15 @@ func (p *peer) config(proc *process) node.Config {
 	if timeouts := w.setup.TimeoutMillis; len(timeouts) > 0 {
 		cfg.Cutter.Timeout = time.Duration(variant(p.number, timeouts...)) * time.Millisecond
 	}
-	for _, other := range w.peers() {
+	bootstrap := w.peers()
+	if o := w.setup.Outages; o != nil {
+		bootstrap = []*peer{bootstrap[o.Founder]}
+		cfg.PoolMaxTxs = variant(p.number, o.PoolTxs...)
+		if slices.Contains(o.OnlyDialOut, p.number) {
+			cfg.Advertise = []string{simlinks.Address(nowhere)}
+		}
+	}
+	for _, other := range bootstrap {
 		if other != p {
 			cfg.Bootstrap = append(cfg.Bootstrap, simlinks.Address(other.host)+"/p2p/"+genesis.PeerID(other.key.Public()))
 		}

@@ -39,7 +39,8 @@ func (w *network) checkReadyPeers() {
 		proc := p.process.Load()
 		p.isKnown = p.isKnown || p.isReady() && time.Since(p.reachableSince()) >= firstQuorum
 		isAdmitted := w.anchor().rules().Admits(p.key.Public())
-		if p.height() != proc.height || p.height() >= w.anchor().height() || !isAdmitted || p.needsNewLedger() || !p.isReady() {
+		mustFollow := isAdmitted && w.setup.Outages == nil // an outage may leave it no way to the anchor
+		if p.height() != proc.height || p.height() >= w.anchor().height() || !mustFollow || p.needsNewLedger() || !p.isReady() {
 			proc.height, proc.advanced = p.height(), time.Now()
 		} else if time.Since(proc.advanced) > patience {
 			w.stalled("a ready peer stays behind", p)
@@ -86,6 +87,7 @@ func (w *network) probeAt(p *peer) bool {
 
 // settle brings all peers back, and checks that the network then does all that it owes.
 func (w *network) settle() {
+	w.cuts.Clear()
 	w.endMishaps()
 	defer w.clients.paused.Store(w.clients.paused.Swap(true))
 	for _, p := range w.peers() {

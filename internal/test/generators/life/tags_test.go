@@ -37,6 +37,10 @@ func (w *network) setTags(s step) bool {
 
 // checkTags checks that all peers learn the current tags of all others. All peers have to run.
 func (w *network) checkTags() {
+	if o := w.setup.Outages; o != nil && len(o.OnlyDialOut) > 1 && !w.setup.Permissioned {
+		return // these members cannot verify each other
+	}
+
 	isUnknown := func(owner *peer) bool {
 		id := owner.node().ID()
 		return slices.ContainsFunc(w.admitted(), func(p *peer) bool { return !maps.Equal(p.node().Tags(id), owner.node().Tags(id)) })

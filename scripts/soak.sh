@@ -325,7 +325,7 @@ adversary() {
 
 malicious() {
 	generated --malicious "$@"
-	exec go test -count=1 -v -run '^TestLarge' -parallel 3 -timeout 0 ./internal/test/generators/malicious -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
+	exec go test -count=1 -v -run '^TestLarge' -parallel 4 -timeout 0 ./internal/test/generators/malicious -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
 }
 
 follower() {

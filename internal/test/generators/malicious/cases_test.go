@@ -33,6 +33,8 @@ type setup struct {
 	Lossy      bool     `json:",omitempty"` // the member's links lose packets, so small messages travel as pieces in both directions
 	Equivocate bool     `json:",omitempty"` // a sole orderer signs variants of its headers, and may rightly halt the network
 
+	Accomplices int `json:",omitempty"` // so many of the last peers of Keep act together with the member
+
 	Lasting *conditions `json:",omitempty"` // of a case that measures harm
 	State   *stateSetup `json:",omitempty"` // of a case about certified state
 }

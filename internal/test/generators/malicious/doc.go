@@ -29,5 +29,8 @@
 // others with requests (statefaults_test.go). Snapshots must still be certified and results proved, a newcomer must restore the right
 // state from unaltered bytes, and no honest peer may be penalized or convicted.
 //
+// In a fourth generator (coalition_test.go) the member has accomplices, which may outnumber the honest peers. All of them make the same
+// claims, withhold the same messages, and send the same variants. Meanwhile the honest peers must commit, and be ready.
+//
 // Package explore has the flags that select seeds and replay a case. GRAPEVINE_TEST_LOG=1 adds the nodes' debug logs to a replay.
 package malicious

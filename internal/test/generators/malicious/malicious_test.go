@@ -192,7 +192,7 @@ func withoutNumbers(err error) string {
 }
 
 func (w *world) checkNotHalted(p *peer) {
-	if p.number == 0 || w.setup.Equivocate {
+	if w.setup.isMalicious(p.number) || w.setup.Equivocate {
 		return
 	}
 	families, err := p.config.Registry.Gather()

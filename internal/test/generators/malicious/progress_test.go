@@ -26,7 +26,7 @@ func (w *world) knowsHonestPeer(p *peer) bool {
 	if w.setup.Remote && p.number == last {
 		return w.setup.Neighbours == 0 && !w.mayOrder(last-1)
 	}
-	return p.number > 0 && p.number <= last
+	return !w.setup.isMalicious(p.number) && p.number <= last
 }
 
 // noteVerdicts notes the transactions that a peer has accepted, unless the member can cut it off.

@@ -51,6 +51,8 @@ type world struct {
 	nonce   uint64
 	healed  atomic.Bool // no packets are lost any more
 
+	coalition *coalition // nil without accomplices
+
 	orderers       []block.PublicKey // when the case begins
 	decodeOrdering func([]byte) error
 	chain          map[uint64]block.ID  // the blocks above the history
@@ -92,6 +94,9 @@ func newWorld(t *testing.T, s setup) *world {
 	w.member = &member{w: w, counts: map[string]int{}, forged: map[block.ID]string{}, mutator: mutator{
 		w: w, parser: parser{network: w.genesis.ID(), key: keyOf(0), forge: s.Role != soleOrderer || s.Equivocate}, corpus: corpus{},
 	}}
+	if s.Accomplices > 0 {
+		w.coalition = &coalition{w: w}
+	}
 	w.makeHistory()
 	if s.Lasting == nil && s.State == nil {
 		w.member.recordSamples(w.history)
@@ -178,17 +183,18 @@ const sendsMalformed = "an honest peer sends a malformed message"
 
 // logger prints the warnings and errors of an honest node. The report of a finding has the last lines before it.
 func (w *world) logger(peer int) *slog.Logger {
+	isHonest := !w.setup.isMalicious(peer)
 	level := slog.LevelWarn
 	if os.Getenv("GRAPEVINE_TEST_LOG") != "" {
 		level = slog.LevelDebug
-	} else if peer == 0 {
+	} else if !isHonest {
 		return nil
 	}
 	check := func(_ []string, a slog.Attr) slog.Attr {
-		if peer != 0 && a.Key == slog.MessageKey && a.Value.String() == "message of a size that peers refuse" { // no hook sees it
+		if isHonest && a.Key == slog.MessageKey && a.Value.String() == "message of a size that peers refuse" { // no hook sees it
 			explore.Fail(sendsMalformed, "peer %d: %s", peer, a.Value)
 		}
-		if peer != 0 && strings.Contains(a.Value.String(), "the application has diverged") {
+		if isHonest && strings.Contains(a.Value.String(), "the application has diverged") {
 			explore.Fail("an honest replica is convicted", "peer %d: %s", peer, a.Value)
 		}
 		return a
@@ -242,25 +248,30 @@ func (w *world) start(p *peer) {
 	}
 	p.config.NewChain, p.config.ResetLock = false, false
 	synctest.Wait() // lets the host settle before the first dial
+	isHonest := func(id wire.PeerID) bool { return !w.setup.isMalicious(slices.Index(w.ids, id)) }
 	hooks := intercept.Hooks{Penalty: func(offender wire.PeerID, offence, detail string) bool {
-		if offender != w.ids[0] {
+		if isHonest(offender) {
 			explore.Fail("an honest peer is penalized: "+offence, "peer %d penalizes peer %d: %s", p.number, slices.Index(w.ids, offender), detail)
 		}
 		return !w.setup.Strict
 	}, Outgoing: func(to wire.PeerID, lane wire.Lane, msg []byte) [][]byte {
-		if to != w.ids[0] && !(frame{lane, msg}).wellFormed(w) { // the member may get its own nonsense back
+		if isHonest(to) && !(frame{lane, msg}).wellFormed(w) { // the member may get its own nonsense back
 			explore.Fail(sendsMalformed, "peer %d, lane %s, %d bytes: %.64x", p.number, lane, len(msg), msg)
 		}
 		return [][]byte{msg}
 	}}
 	hooks.Prover = func(prove intercept.Prove) { p.prove = prove }
-	if p.number == 0 && w.liar != nil {
+	switch {
+	case isHonest(n.ID()):
+	case w.coalition != nil:
+		hooks = w.coalition.hooks(p)
+	case w.liar != nil:
 		hooks = w.liar.hooks()
-	} else if p.number == 0 {
+	default:
 		hooks = w.member.hooks()
 	}
 	run := simlinks.Start(intercept.With(w.t.Context(), hooks), func(ctx context.Context) error {
-		if err := n.Run(ctx); p.number != 0 && (err != nil || ctx.Err() == nil) {
+		if err := n.Run(ctx); isHonest(n.ID()) && (err != nil || ctx.Err() == nil) {
 			explore.Fail("an honest node has ended: "+withoutNumbers(err), "peer %d: %v", p.number, err)
 		}
 		return nil
@@ -280,7 +291,7 @@ func (w *world) stop(p *peer) {
 
 // honest returns the honest peers that run.
 func (w *world) honest() []*peer {
-	return slices.DeleteFunc(slices.Clone(w.peers[1:]), func(p *peer) bool { return p.stop == nil })
+	return slices.DeleteFunc(slices.Clone(w.peers), func(p *peer) bool { return p.stop == nil || w.setup.isMalicious(p.number) })
 }
 
 // highest returns the running peer with the longest chain.

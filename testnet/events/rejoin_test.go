@@ -106,6 +106,25 @@ func TestLargePeerRejoinsUnderLoad(t *testing.T) {
 	}
 }
 
+// The first blocks after the pause have transactions that the member has missed. If it repairs them from shards, it falls behind again.
+func TestLargePeerThatHasCaughtUpStaysLive(t *testing.T) {
+	s := testkit.Must(scenario.Find("../bench/load/restart-wide.toml"))
+	s.Load.Every = scenario.Duration(16 * time.Second)
+
+	if r := runLoad(t, s).Rejoins[0]; !r.Rejoined || int64(r.Took) > s.Checks.Rejoin.D().Milliseconds() {
+		t.Errorf("%v, want at most %v", r, s.Checks.Rejoin)
+	}
+}
+
+func TestLargeMembersThatReturnTogetherCauseNoRefusal(t *testing.T) {
+	s := testkit.Must(scenario.Find("../bench/load/six-behind.toml"))
+	s.Load.Blocks = 80
+
+	if row := runLoad(t, s); row.Txs.Refused > 0 || !row.Rejoins[0].Rejoined {
+		t.Errorf("%d transactions are refused; %v", row.Txs.Refused, row.Rejoins[0])
+	}
+}
+
 // rollingRestart restarts one orderer after another, and waits until each can vote.
 type rollingRestart struct {
 	downFor     time.Duration

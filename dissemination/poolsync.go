@@ -88,7 +88,7 @@ func (ps *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
 		own = ps.cfg.Pool.Oldest(m.Salt, ps.settledBy(now, from, isNew), message.MaxHashes)
 		own = slices.DeleteFunc(own, func(h uint64) bool { return h < m.Low || h > m.High }) // older peers list one range after another
 		hello := ps.connected.get(from)
-		mayWant := hello == nil || txpace.MayWant(isNew, ps.cfg.Ledger.Tip().Height, hello.Tip)
+		mayWant := hello == nil || txpace.MayWant(isNew, ps.cfg.Ledger.Tip().Height, hello.Tip, CatchupGap)
 		if mayWant && ps.cfg.Pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
 			missing = ps.cfg.Pool.Unknown(m.Salt, difference(m.Hashes, own))
 		}

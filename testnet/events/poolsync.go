@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
 	"grapevine/genesis"
@@ -51,7 +52,7 @@ func (t *txDriver) onInventory(w *world, from *peer, m *message.Inventory) {
 	if !t.core.IsPaused() {
 		isNew := txpace.IsNew(w.time(), t.connectedAt[from])
 		own = t.inventory(w, from, isNew)
-		if txpace.MayWant(isNew, t.peer.tip.Height, from.tip.Height) {
+		if txpace.MayWant(isNew, t.peer.tip.Height, from.tip.Height, catchup.Gap) {
 			missing = w.toRequest(t.peer, slices.Clone(m.Hashes))
 		}
 	}

@@ -3,7 +3,6 @@ package txpace
 import (
 	"time"
 
-	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/txs"
 )
 
@@ -13,10 +12,10 @@ func IsNew(now, connectedAt time.Time) bool {
 	return connectedAt.IsZero() || now.Sub(connectedAt) < txs.SettleAge
 }
 
-// MayWant reports whether a peer requests what it lacks of a neighbour's inventory. It leaves that of a new neighbour which claims to be far
-// ahead to a later comparison, since the proof that this peer is behind is on its way.
-func MayWant(isNew bool, tip, neighbourTip uint64) bool {
-	return !isNew || neighbourTip <= tip+catchup.Gap
+// MayWant reports whether a peer requests what it lacks of a neighbour's inventory. It leaves that of a new neighbour which claims to be more
+// than gap blocks ahead to a later comparison, since the proof that this peer is behind is on its way.
+func MayWant(isNew bool, tip, neighbourTip, gap uint64) bool {
+	return !isNew || neighbourTip <= tip+gap
 }
 
 // ordererComparisons is the maximum number of orderers that OrderersToCompare chooses.

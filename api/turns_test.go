@@ -76,6 +76,9 @@ func TestOverloadedNodeLeavesRequestsInTheSocketsAndAnswersProbes(t *testing.T) 
 		if time.Since(start) == 0 {
 			t.Error("a connection is read while its submission waits in a long queue")
 		}
+
+		// Cancelled requests would wait for a mutex of their unread connection, and virtual time would stand still.
+		w.requests.Wait()
 	})
 }
 

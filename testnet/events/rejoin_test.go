@@ -111,7 +111,11 @@ func TestLargePeerThatHasCaughtUpStaysLive(t *testing.T) {
 	s := testkit.Must(scenario.Find("../bench/load/restart-wide.toml"))
 	s.Load.Every = scenario.Duration(16 * time.Second)
 
-	if r := runLoad(t, s).Rejoins[0]; !r.Rejoined || int64(r.Took) > s.Checks.Rejoin.D().Milliseconds() {
+	row := runLoad(t, s)
+	if row.Txs.Refused > 0 {
+		t.Errorf("%d transactions are refused", row.Txs.Refused)
+	}
+	if r := row.Rejoins[0]; !r.Rejoined || int64(r.Took) > s.Checks.Rejoin.D().Milliseconds() {
 		t.Errorf("%v, want at most %v", r, s.Checks.Rejoin)
 	}
 }

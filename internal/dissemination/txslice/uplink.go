@@ -17,17 +17,22 @@ const (
 // uplink is what an origin knows of the slices that have not left it.
 type uplink struct {
 	fullAt time.Time // when slices were last seen to queue
-	left   int       // the slices up to this offset had surely left then
+	queued int       // see SetQueued
 }
 
 // SetQueued sets how many bytes wait for this peer's uplink. It is called before a GetSlices is handled.
 func (c *Core) SetQueued(now time.Time, bytes int) {
+	c.uplink.queued = bytes
+
 	list := c.sent.list
 	firstQueued := sort.Search(len(list), func(i int) bool { return list[i].offset-len(list[i].msg.Data) >= c.sent.total-bytes })
 
-	isFull := firstQueued < len(list) && now.Sub(list[firstQueued].at) > lagMargin
-	if isFull {
-		c.uplink = uplink{fullAt: now, left: c.sent.total - bytes - transportBytes}
+	hasOldSlice := firstQueued < len(list) && now.Sub(list[firstQueued].at) > lagMargin
+
+	// A fast link has short queues now and then, which make no slice overdue.
+	isLong := float64(bytes) > c.published.get(now)*lagFactor*lagMargin.Seconds()
+	if hasOldSlice && isLong {
+		c.uplink.fullAt = now
 	}
 }
 
@@ -35,5 +40,6 @@ func (c *Core) SetQueued(now time.Time, bytes int) {
 func (c *Core) mayBeQueued(now time.Time, slice *sentSlice) bool {
 	relay := c.byID[slice.relay]
 	isOnItsWay := relay != nil && relay.receives()
-	return isOnItsWay && slice.offset > c.uplink.left && now.Sub(c.uplink.fullAt) < drainTime
+	isAmongLast := c.sent.total-slice.offset < c.uplink.queued+transportBytes
+	return isOnItsWay && isAmongLast && now.Sub(c.uplink.fullAt) < drainTime
 }

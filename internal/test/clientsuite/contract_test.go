@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -19,7 +20,11 @@ import (
 	"grapevine/internal/test/testkit"
 )
 
-func TestMain(m *testing.M) { os.Exit(testkit.Run(m)) }
+func TestMain(m *testing.M) {
+	// Go reads HTTPS_PROXY only once, so no fixture may read it before TestLargeContract has set it.
+	http.DefaultTransport.(*http.Transport).Proxy = nil
+	os.Exit(testkit.Run(m))
+}
 
 // hang ends a step that would never end. No case needs as much on a busy machine.
 var hang = testkit.Deadline()

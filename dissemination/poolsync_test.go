@@ -308,10 +308,12 @@ func TestPoolsAreComparedAfterADistantHeader(t *testing.T) {
 	})
 }
 
-// prove lets a neighbour prove that the chain has a height.
+// prove lets the neighbours prove that the chain has a height.
 func (d *harness) prove(height uint64) {
 	d.driver.inLoop(func(l *loop, now time.Time) {
-		l.core.PeerTip(now, "c", height)
+		for _, p := range l.neighbours {
+			l.core.PeerTip(now, p, height)
+		}
 		l.core.SealedAhead(now, "c", height)
 	})
 }

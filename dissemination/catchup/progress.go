@@ -17,8 +17,8 @@ type Progress struct {
 	Claimed uint64
 	// Confirmed is the greatest height up to Target that most neighbours claim, or zero if most are not ahead. It is still a claim.
 	Confirmed uint64
-	// ChainHeight is the height that the orderers' signatures prove, or zero if this peer has reached it. While ranges bring blocks
-	// above that, it is the height of their sources.
+	// ChainHeight is the height that the orderers' signatures prove, or zero if this peer has reached it. It is lower if the
+	// neighbours lack those blocks too. While ranges bring blocks above the proof, it is the height of their sources.
 	ChainHeight uint64
 	// Behind is set while this peer does not keep up with ChainHeight. It then gets its blocks by catch-up alone, and wants no
 	// transactions or shards pushed to it.

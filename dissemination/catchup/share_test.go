@@ -16,6 +16,7 @@ func TestLivePeerRequestsNoBlocksThatAwaitSlices(t *testing.T) {
 	}
 
 	e.Accepted(at(1), 101)
+	e.PeerTip(at(1), "a", 120)
 	e.Proven(at(1), 120)
 	if !e.Brings(120) || e.Brings(121) {
 		t.Error("want only the requested blocks to need no repair")

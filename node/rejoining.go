@@ -48,7 +48,7 @@ func (w *catchupWatch) logBehind(ctx context.Context) {
 
 // isAtTip reports whether this node is live, and has the blocks that the orderers are known to have.
 func (w *catchupWatch) isAtTip() bool {
-	if w.notCaughtUp() != nil || w.driver.Progress().Behind {
+	if p := w.driver.Progress(); p.Behind || p.Resuming || w.notCaughtUp() != nil {
 		return false
 	}
 

@@ -23,6 +23,8 @@ type Progress struct {
 	// Behind is set while this peer does not keep up with ChainHeight. It then gets its blocks by catch-up alone, and wants no
 	// transactions or shards pushed to it.
 	Behind bool
+	// Resuming is set while ranges still bring blocks whose transactions this peer has missed while it was behind.
+	Resuming bool
 	// NextBlockLost is set if those who claim to have the next block have not sent it for a long time: see FirstAvailable.
 	NextBlockLost bool
 	// Uncorroborated is set if this peer is behind according to a minority alone. Their claims may begin a search, but prove no failure.
@@ -44,6 +46,7 @@ func (e *Engine) Progress() Progress {
 		Claimed:         e.claimed,
 		Confirmed:       e.confirmed,
 		Behind:          e.standing.isBehind,
+		Resuming:        e.tip < min(e.standing.missedUpto, e.target),
 		NextBlockLost:   e.nextLost,
 		Uncorroborated:  e.nextLost && !e.most(e.isAhead),
 		BackfillStalled: e.stalled,

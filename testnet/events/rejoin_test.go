@@ -136,6 +136,12 @@ type rollingRestart struct {
 	readyAt     []time.Duration // of the earlier ones
 }
 
+// canVote stands for the readiness of an orderer. Its neighbours' heights stand for those that the orderers report.
+func canVote(p *peer) bool {
+	progress := p.txDriver().core.Progress()
+	return !progress.Behind && !progress.Resuming && max(progress.ChainHeight, progress.Confirmed) <= p.tip.Height+2
+}
+
 func (r *rollingRestart) handle(w *world) {
 	p := w.peers[len(r.readyAt)]
 	wait := time.Second
@@ -147,7 +153,7 @@ func (r *rollingRestart) handle(w *world) {
 		wait = r.downFor
 	case !p.alive:
 		w.apply(scenario.Event{Kind: scenario.Start, Peers: []int{p.number}})
-	case len(p.flows) > 0 && p.txDriver().core.Progress().IsAtTip(p.tip.Height):
+	case len(p.flows) > 0 && canVote(p):
 		r.readyAt = append(r.readyAt, w.elapsed())
 		r.isRestarted = false
 		wait = 0

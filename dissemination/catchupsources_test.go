@@ -83,9 +83,14 @@ func TestLargeRangeAnswersTakeBoundedMemory(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
 		set, before := d.severalOrderers(toBFT), heapBytes()
 		requests := map[wire.PeerID]*message.GetRange{}
-		for _, key := range set {
+		for i, key := range set {
 			faulty := d.connect(key)
-			requests[faulty] = find[*message.GetRange](d.receive(faulty, &message.Tip{Height: 1000}), faulty)[0]
+			sent := d.receive(faulty, &message.Tip{Height: 1000})
+			if i == 0 { // the other members seem to be behind too, so the peer queues until the chain proves to be idle
+				time.Sleep(2 * time.Second) // virtual
+				sent = append(sent, d.settle()...)
+			}
+			requests[faulty] = find[*message.GetRange](sent, faulty)[0]
 		}
 		for at := 0; at+message.PayloadBytes < genesis.MaxLimits().MaxBodyBytes; at += message.PayloadBytes {
 			for faulty, m := range requests {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/dissemination"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -35,6 +36,7 @@ var errHeightUnknown = errors.New("this node does not know yet how long the chai
 type catchupWatch struct {
 	*view
 	driver  *dissemination.Driver
+	disk    *diskwatch.Watch
 	trusted uint64 // the height of Config.Trust
 	isOff   bool   // the setting catchup is false
 	// whyStranded says why the ledger does not skip blocks that no peer has. It is nil without an application.

@@ -328,7 +328,7 @@ func (n *Node) openDriver() error {
 		Registerer:   n.metrics,
 	})
 
-	n.catchup = catchupWatch{trusted: n.cfg.Trust.Height, isOff: protocol.NoCatchup, view: &n.view, driver: n.driver}
+	n.catchup = catchupWatch{trusted: n.cfg.Trust.Height, isOff: protocol.NoCatchup, view: &n.view, driver: n.driver, disk: n.disk}
 	n.pressure = backPressure{view: &n.view, pool: n.pool}
 	n.intake = &dissemination.Intake{Ledger: n.ledger, Pool: n.pool, Driver: n.driver, Check: n.cfg.CheckTx}
 	if n.app != nil {

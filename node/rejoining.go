@@ -38,7 +38,9 @@ func (w *catchupWatch) logBehind(ctx context.Context) {
 		switch reason := w.behind(); {
 		case reason != nil && since.IsZero():
 			since = time.Now()
-			w.log.Warn("this node is behind", "why", reason)
+			if !w.disk.IsSlow() { // that cause has its own line
+				w.log.Warn("this node is behind", "why", reason)
+			}
 		case reason == nil && !since.IsZero():
 			w.log.Info("caught up", "height", w.ledger.Tip().Height, "took", time.Since(since).Round(time.Second))
 			since = time.Time{}

@@ -43,6 +43,10 @@ type dialTarget struct {
 	backoff  upkeep.Backoff // since the last connection
 }
 
+// isRenewed reports whether a repeated Connect ends the wait for the next dial. Not while the network opens: a node's dial of a peer that
+// is just starting would still be under way, whereas here it has failed at once.
+func (t *dialTarget) isRenewed(w *world) bool { return t.backoff.Failures > 0 && !w.opening }
+
 // connectTimeout is the maximum time in which the initial peers must form a full mesh.
 const connectTimeout = 5 * time.Minute
 
@@ -274,7 +278,7 @@ func (l *liveMembership) applyEffects(w *world, p *peer) bool {
 		case membership.Connect:
 			if q := l.byKey[x.Key]; q == nil {
 				l.dialPhantom(w, p, x.Key)
-			} else if t := d.targets[q.number]; t == nil || t.backoff.Failures > 0 {
+			} else if t := d.targets[q.number]; t == nil || t.isRenewed(w) {
 				d.targets[q.number] = &dialTarget{}
 				l.dial(w, p, q, 0)
 			}

@@ -77,7 +77,7 @@ func TestOverloadedNodeLeavesRequestsInTheSocketsAndAnswersProbes(t *testing.T) 
 			t.Error("a connection is read while its submission waits in a long queue")
 		}
 
-		// Cancelled requests would wait for a mutex of their unread connection, and virtual time would stand still.
+		// Let the requests finish. Cancelling them would block on the HTTP/2 client's write mutex, which stops synctest's clock.
 		w.requests.Wait()
 	})
 }

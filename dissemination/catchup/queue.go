@@ -34,7 +34,7 @@ func (e *Engine) SetOrderers(self wire.PeerID, isOrderer func(wire.PeerID) bool)
 	e.queue.self, e.queue.isOrderer = self, isOrderer
 }
 
-// update decides whether a peer waits, given its own height and the greatest one of its neighbours.
+// update decides whether this member must wait before it requests blocks from orderers. Best is the greatest height of its neighbours.
 func (q *queue) update(now time.Time, peers peerList, tip, best uint64) {
 	q.until = time.Time{}
 	isFarBehind := func(height uint64) bool { return height+Gap < best }

@@ -171,7 +171,7 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 		return true
 	}
 
-	// What has begun goes first: a neighbour's further pages, and then the comparison.
+	// Finish a partly received summary first, and then compare it with those of other neighbours.
 	for _, n := range e.peers {
 		if n.past().pages.search == s && n.canBeAsked() {
 			e.requestSnapshot(now, n, n.past().pages)

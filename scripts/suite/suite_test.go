@@ -172,7 +172,7 @@ func TestFormatIgnoresDeletedFiles(t *testing.T) {
 }
 
 func TestSignalEndsTheRun(t *testing.T) {
-	// As "go build -o PATH" it copies itself there. As that program it waits for the signal.
+	// A fake go command: "go build -o PATH" copies the script to PATH, and that copy waits for the signal.
 	const fake = `#!/bin/sh
 		[ "$1" != build ] || exec cp "$0" "$3"
 		trap 'echo stopped; exit 1' TERM

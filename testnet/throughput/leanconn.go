@@ -29,7 +29,7 @@ var submitHeaders = []hpack.HeaderField{
 }
 
 // leanConn calls SubmitTxs with just enough of HTTP/2. The client of net/http takes so much processor time that it cannot
-// overload peers on its own machine. A request must fit into a stream's window, which is 1 MiB at a peer.
+// overload peers on its own machine. A request must fit into the peer's HTTP/2 flow-control window of 1 MiB.
 type leanConn struct {
 	frames *http2.Framer
 	window *semaphore.Weighted // has the bytes that the connection may send

@@ -224,7 +224,7 @@ func percentile(times []time.Duration, percent int) time.Duration {
 	return times[len(times)*percent/100]
 }
 
-// leaderChanges returns the most changes of the leader that any peer has seen.
+// leaderChanges returns the highest number of leader changes that any peer reports.
 func (r *peerRun) leaderChanges(ctx context.Context) (most int, _ error) {
 	for _, p := range r.net.Peers {
 		metrics, err := readMetrics(ctx, p.API)

@@ -36,7 +36,7 @@ func (c *Core) SetQueued(now time.Time, bytes int) {
 	}
 }
 
-// mayBeQueued reports whether a slice may be late only because of this peer's uplink.
+// mayBeQueued reports whether a slice may still be in this peer's send queues, rather than lost by its relay.
 func (c *Core) mayBeQueued(now time.Time, slice *sentSlice) bool {
 	relay := c.byID[slice.relay]
 	isOnItsWay := relay != nil && relay.receives()

@@ -62,7 +62,13 @@ func differences(pairs []pair) []Difference {
 
 		verdict := f.judge(before, after)
 		if verdict != Same {
-			found = append(found, Difference{f.name, fmt.Sprintf(f.format, mean(before)), fmt.Sprintf(f.format, mean(after)), verdict, f.outliers(before, after)})
+			found = append(found, Difference{
+				Figure:   f.name,
+				Old:      fmt.Sprintf(f.format, mean(before)),
+				New:      fmt.Sprintf(f.format, mean(after)),
+				Verdict:  verdict,
+				Outliers: f.outliers(before, after),
+			})
 		}
 	}
 	return found

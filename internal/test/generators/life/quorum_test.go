@@ -113,7 +113,7 @@ func (s *survivors) await(finding string, holds func() bool) bool {
 	return false
 }
 
-// awaitCommits waits until the survivors owe no transaction, and have the same height. The history compares their blocks.
+// awaitCommits waits until the survivors have no acknowledged transaction pending, and the same height. Forks are checked elsewhere.
 func (s *survivors) awaitCommits() bool {
 	isTheirs := func(r receipt) bool { return slices.Contains(s.peers, r.peer) }
 	oweNothing := func() bool { return !slices.ContainsFunc(s.w.clients.owed(), isTheirs) }

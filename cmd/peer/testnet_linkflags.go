@@ -25,6 +25,7 @@ const (
 // linkFlags has a change of a link for each flag that was given.
 type linkFlags struct {
 	changes []func(*link.Link)
+	given   []string // describes each change
 }
 
 func addLinkFlags(flags *pflag.FlagSet) *linkFlags {
@@ -36,14 +37,17 @@ func addLinkFlags(flags *pflag.FlagSet) *linkFlags {
 	return f
 }
 
-func (f *linkFlags) add(change func(*link.Link)) { f.changes = append(f.changes, change) }
+func (f *linkFlags) add(description string, change func(*link.Link)) {
+	f.given = append(f.given, description)
+	f.changes = append(f.changes, change)
+}
 
 func (f *linkFlags) setLatency(text string) error {
 	latency, err := parseLinkDelay(text, 0)
 	if err != nil {
 		return err
 	}
-	f.add(func(l *link.Link) { l.Latency = latency })
+	f.add("latency "+latency.String(), func(l *link.Link) { l.Latency = latency })
 	return nil
 }
 
@@ -52,7 +56,7 @@ func (f *linkFlags) setQueue(text string) error {
 	if err != nil {
 		return err
 	}
-	f.add(func(l *link.Link) { l.Queue = queue })
+	f.add("queue "+queue.String(), func(l *link.Link) { l.Queue = queue })
 	return nil
 }
 
@@ -61,7 +65,7 @@ func (f *linkFlags) setLoss(text string) error {
 	if err != nil || loss == 1 {
 		return errors.New("want 0 to less than 1, or 0% to less than 100%; peer testnet cut loses all packets")
 	}
-	f.add(func(l *link.Link) { l.Loss = loss })
+	f.add("loss "+amount.FormatShare(loss), func(l *link.Link) { l.Loss = loss })
 	return nil
 }
 
@@ -79,7 +83,7 @@ func (f *linkFlags) setBandwidth(text string) error {
 	if err != nil {
 		return err
 	}
-	f.add(func(l *link.Link) { l.Up, l.Down = up, down })
+	f.add("bandwidth "+text, func(l *link.Link) { l.Up, l.Down = up, down })
 	return nil
 }
 

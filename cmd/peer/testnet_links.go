@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/internal/p2p/emulation"
 	"grapevine/internal/p2p/link"
+	"grapevine/internal/text/actionlog"
 	"grapevine/internal/text/amount"
 )
 
@@ -42,7 +42,8 @@ others. Each further cut makes another side. The peers' APIs remain reachable.` 
 		if len(peers) == len(n.Peers) {
 			return cli.Usagef("a cut of all peers separates none: name only the peers of one side")
 		}
-		return n.changeLinks(cmd, out, func(t *emulation.Table) { t.Cut(peers) })
+		action := actionlog.Action{Kind: actionlog.Cut, Peers: peers}
+		return n.changeLinks(cmd, out, action, func(t *emulation.Table) { t.Cut(peers) })
 	})
 	return cmd
 }
@@ -65,7 +66,8 @@ without a flag remain. Between peers with different latencies, the mean applies.
 		if err != nil {
 			return err
 		}
-		return n.changeLinks(cmd, out, func(t *emulation.Table) { flags.apply(t, peers) })
+		action := actionlog.Action{Kind: actionlog.Link, Peers: peers, Detail: strings.Join(flags.given, ", ")}
+		return n.changeLinks(cmd, out, action, func(t *emulation.Table) { flags.apply(t, peers) })
 	})
 	return cmd
 }
@@ -84,7 +86,8 @@ long cut the peers need some seconds to connect again.` + linkCommandHelp,
 		if err != nil {
 			return err
 		}
-		return n.changeLinks(cmd, out, func(t *emulation.Table) {
+		action := actionlog.Action{Kind: actionlog.Heal, Peers: peers}
+		return n.changeLinks(cmd, out, action, func(t *emulation.Table) {
 			for _, i := range peers {
 				t.Peers[i].Link = t.Usual
 			}
@@ -111,9 +114,15 @@ func (n *network) peersOrAll(ctx context.Context, args []string) ([]int, error) 
 	return slices.Compact(peers), nil
 }
 
-// changeLinks edits the links, and prints them when the peers follow.
-func (n *network) changeLinks(cmd *cobra.Command, out *cli.Output, edit func(*emulation.Table)) error {
-	t, err := emulation.Dir(n.dir).Change(cmd.Context(), edit)
+// changeLinks edits the links, records that as an action, and prints them when the peers follow.
+func (n *network) changeLinks(cmd *cobra.Command, out *cli.Output, action actionlog.Action, edit func(*emulation.Table)) error {
+	var recordErr error
+	t, err := emulation.Dir(n.dir).Change(cmd.Context(), func(t *emulation.Table) {
+		edit(t)
+		action.Sides = t.Sides()
+		recordErr = actionlog.Record(n.dir, action)
+	})
+	err = errors.Join(err, recordErr)
 	if errors.Is(err, emulation.ErrNoLinks) {
 		return cli.Refused(fmt.Errorf("%w: restart it with links, which keeps its chain: peer testnet down --dir %[2]s && peer testnet up --dir %[2]s --latency 50ms",
 			err, cli.ShellQuoted(n.dir)))
@@ -209,11 +218,7 @@ func (v *linksView) print(w io.Writer) {
 	}
 
 	if len(v.Sides) > 1 {
-		var sides []string
-		for _, side := range v.Sides {
-			sides = append(sides, peersText(side))
-		}
-		fmt.Fprintf(w, "partition: %s\n", strings.Join(sides, " | "))
+		fmt.Fprintf(w, "partition: %s\n", actionlog.SidesText(v.Sides))
 	}
 }
 
@@ -234,16 +239,7 @@ func linkText(l link.Link) string {
 }
 
 // peersText returns a text such as "peer 1" or "peers 1, 2".
-func peersText(peers []int) string {
-	var numbers []string
-	for _, i := range peers {
-		numbers = append(numbers, strconv.Itoa(i))
-	}
-	if len(peers) == 1 {
-		return "peer " + numbers[0]
-	}
-	return "peers " + strings.Join(numbers, ", ")
-}
+func peersText(peers []int) string { return actionlog.PeersText(peers) }
 
 // orderingSide returns the side of a partition on which most orderers run, and their number. No other side can commit blocks.
 func (all testnetOverview) orderingSide() (peers []int, orderers int) {

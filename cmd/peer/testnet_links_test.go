@@ -81,6 +81,8 @@ func TestLinksAndTheChainSurviveRestarts(t *testing.T) {
 
 	n.prints(t, "heal", "link of each peer: latency 5ms\n")
 	n.prints(t, "check --acknowledged"+timeout, "3 ledgers at height 2 agree")
+	n.prints(t, "logs", ">>> start peers 0, 1, 2\n", ">>> stop peers 0, 1, 2\n", ">>> cut peer 2; "+partition, ">>> kill peer 2\n", ">>> start peer 2\n",
+		">>> link peer 0: bandwidth 5Mbit/s,9mbit, queue 10ms, loss 1%\n", ">>> heal peer")
 	n.prints(t, "down --remove")
 	n.prints(t, "up -n 1"+timeout)
 	n.do(t, "heal").Want(t, cli.ExitRefused, "no emulated links")

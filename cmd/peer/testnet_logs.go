@@ -16,7 +16,8 @@ func testnetLogs() *cobra.Command {
 		Long: `Show the logs of all peers, or of some, merged by time. PEER is a number, a name such as
 peer-2, or the word leader. The testnet may be down. Each peer logs the line "block
 accepted" for each block, with the way by which the block came (via), the neighbour (from),
-and the time since it was made (latency).
+and the time since it was made (latency). Lines with >>> show what commands have done to the
+testnet, such as a kill or a cut.
 
 The command shortens IDs, and shows names for peer IDs. Except in warnings and errors, it
 omits fields that are zero, false or empty. The complete lines are JSON, in

@@ -32,7 +32,7 @@ func TestLogsAreShownAndFollowed(t *testing.T) {
 	n.do(t, "down").Want(t, cli.ExitOK)
 	for args, want := range map[string]int{"logs --tail 0": 0, "logs --tail 2": 4, "logs peer-1 --tail 3": 3} {
 		out := n.do(t, strings.Fields(args)...).Want(t, cli.ExitOK).Out
-		if strings.Count(out, "\n")-strings.Count(out, ", times are UTC") != want {
+		if strings.Count(out, "\n")-strings.Count(out, ", times are UTC")-strings.Count(out, ">>>") != want {
 			t.Errorf("%s: want %d lines:\n%s", args, want, out)
 		}
 	}

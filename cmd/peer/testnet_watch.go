@@ -15,8 +15,9 @@ func testnetWatch() *cobra.Command {
 		Use:   "watch",
 		Short: "Follow the merged logs of all peers",
 		Long: `Follow the merged logs of all peers, until interrupted. The command prints a line when a
-peer accepts a block, and all warnings and errors. Above ten blocks a second, one line
-summarizes each second: the heights, and how long the blocks took to the peers.`,
+peer accepts a block, all warnings and errors, and after >>> what commands do to the
+testnet. Above ten blocks a second, one line summarizes each second: the heights, how long
+the blocks took to the peers, and how many arrived in each way.`,
 		Example: "  peer testnet watch\n  peer testnet watch --all --from-start",
 		Args:    cobra.NoArgs,
 	}

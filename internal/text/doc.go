@@ -1,5 +1,6 @@
 // Package text groups the packages that read what people write, and hold the words of messages.
 //
+//   - actionlog: what commands have done to a testnet
 //   - amount: durations, times, sizes, rates and shares
 //   - errkind: kinds of errors, for exit codes
 //   - keytext, pemfile, textfile: keys, certificates and text files

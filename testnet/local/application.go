@@ -15,6 +15,7 @@ import (
 	"grapevine/api"
 	"grapevine/internal/app/abci"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/actionlog"
 	"grapevine/internal/text/suggest"
 )
 
@@ -136,7 +137,7 @@ func KillApp(dir string, i int) error {
 		if !running {
 			return fmt.Errorf("the application of %s %w: start it with peer testnet start %d --dir %s", n.Peers[i].Name(), ErrNotRunning, i, suggest.Quote(n.dir))
 		}
-		return n.Peers[i].App.kill()
+		return errors.Join(n.record(actionlog.KillApp, i), n.Peers[i].App.kill())
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -22,6 +23,7 @@ import (
 	"grapevine/internal/home/appgenesis"
 	"grapevine/internal/home/witness"
 	"grapevine/internal/p2p/emulation"
+	"grapevine/internal/text/actionlog"
 	"grapevine/internal/text/suggest"
 )
 
@@ -95,10 +97,15 @@ func create(cfg Config) (_ *Network, err error) {
 	return n, n.save()
 }
 
-// prepareDir checks that a directory has no homes, and deletes the links of an earlier testnet, which would apply to none of the new
-// peers. Releases before 0.7.0 leave them behind when they remove a testnet.
+// prepareDir checks that a directory has no homes, and deletes the actions and links of an earlier testnet, which would apply to none of
+// the new peers. Older releases leave them behind when they remove a testnet.
 func prepareDir(dir string) error {
 	if err := noHomes(dir, "give another --dir"); err != nil {
+		return err
+	}
+
+	err := os.Remove(filepath.Join(dir, actionlog.File))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 
@@ -233,7 +240,7 @@ func Remove(dir string) error {
 	if err := n.checkStopped(); err != nil {
 		return err
 	}
-	names := []string{"client.key", AdministratorKey, "acknowledged", "testnet.lock", emulation.Subdir}
+	names := []string{"client.key", AdministratorKey, "acknowledged", "testnet.lock", emulation.Subdir, actionlog.File}
 	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(n.Adopted, name) })
 	names = append(names, n.secureFiles()...)
 	for i := range n.Peers {

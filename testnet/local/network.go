@@ -16,6 +16,7 @@ import (
 
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/actionlog"
 	"grapevine/internal/text/suggest"
 	"grapevine/testnet/report"
 )
@@ -254,8 +255,13 @@ func Start(ctx context.Context, dir string, i int, patience time.Duration, flags
 				return fmt.Errorf("finding the peer program: %w", err)
 			}
 		}
+		kind := actionlog.Start
 		if running {
+			kind = actionlog.StartApp
 			n.Peers[i].awaitAppMissed(ctx)
+		}
+		if err := n.record(kind, i); err != nil {
+			return err
 		}
 		s, err := n.start(i, flags...)
 		if err != nil {
@@ -296,7 +302,7 @@ func Kill(dir string, i int) error {
 
 // kill ends peers by SIGKILL, all at once, and returns when they are gone.
 func (n *Network) kill(peers ...int) error {
-	var errs []error
+	errs := []error{n.record(actionlog.Kill, peers...)}
 	for _, i := range peers {
 		errs = append(errs, n.Peers[i].Process.signal(syscall.SIGKILL))
 	}
@@ -347,7 +353,8 @@ func Down(dir string, patience time.Duration) ([]Stopped, error) {
 func (n *Network) stopAll(patience time.Duration) ([]Stopped, error) {
 	stopped := make([]Stopped, len(n.Peers))
 	deadline := time.Now().Add(patience)
-	var errs []error
+	affected, err := n.running()
+	errs := []error{err, n.record(actionlog.Stop, affected...)}
 	for i, p := range n.Peers {
 		stopped[i] = Stopped{i, "stopped"}
 		running, err := p.Process.Running()

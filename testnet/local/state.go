@@ -14,6 +14,8 @@
 //	DIR/app-0/ …         the state of the peers' applications, if there are any
 //	DIR/app-0.log        their output
 //
+// DIR/testnet-actions.log records when peers were started, stopped or killed, and when their links changed.
+//
 // Invariants:
 //
 //   - A process is identified by its process ID together with its start time, because the system
@@ -47,6 +49,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
+	"grapevine/internal/text/actionlog"
 	"grapevine/internal/text/errkind"
 	"grapevine/internal/text/suggest"
 )
@@ -152,6 +155,11 @@ func (n *Network) save() error {
 	return nil
 }
 
+// record notes an action that is about to take effect.
+func (n *Network) record(kind actionlog.Kind, peers ...int) error {
+	return actionlog.Record(n.dir, actionlog.Action{Kind: kind, Peers: peers})
+}
+
 // lock locks the network in dir against changes by other processes, until unlock is called or this
 // process ends.
 func lock(dir string) (unlock func(), err error) {
@@ -232,6 +240,10 @@ func begin(cfg Config, open func(Config) (*Network, error)) (_ *Session, err err
 
 // Start starts peers, and does not wait until they are ready.
 func (s *Session) Start(peers []int) ([]*Started, error) {
+	if err := s.record(actionlog.Start, peers...); err != nil {
+		return nil, err
+	}
+
 	var starts []*Started
 	for _, i := range peers {
 		started, err := s.start(i)

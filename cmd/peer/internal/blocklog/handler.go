@@ -3,6 +3,7 @@ package blocklog
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -60,7 +61,14 @@ func (h *Handler) write(s Summary, exists bool) {
 	}
 	h.timer.Stop()
 	h.timer = nil
-	slog.New(h.Handler).Info(SummaryMessage, "from_height", s.From, "to_height", s.To, "txs", s.Txs, "bytes", s.Bytes, "latency_p50", s.P50, "latency_max", s.Max)
+
+	attrs := []any{"from_height", s.From, "to_height", s.To, "txs", s.Txs, "bytes", s.Bytes, "latency_p50", s.P50, "latency_max", s.Max}
+	for via := arrival.Push; via <= arrival.CatchUp; via++ {
+		if s.Ways[via].Arrivals > 0 {
+			attrs = append(attrs, strings.ReplaceAll(via.String(), "-", "_"), s.Ways[via].Arrivals)
+		}
+	}
+	slog.New(h.Handler).Info(SummaryMessage, attrs...)
 }
 
 // arrivalOf reads the attributes of arrival.Accepted.Attrs.
@@ -76,7 +84,7 @@ func arrivalOf(r slog.Record) (a Arrival) {
 		case "latency":
 			a.Latency = value.Duration()
 		case "via":
-			a.Own = value.Any() == arrival.Own
+			a.Via, _ = value.Any().(arrival.Via)
 		}
 	}
 	return a

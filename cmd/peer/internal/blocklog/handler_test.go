@@ -67,14 +67,14 @@ func TestFrequentBlocksAreSummarized(t *testing.T) {
 		expect("ten a second", own(1, 20)...)
 		accept(100, 20*time.Millisecond)
 		expect("fifty a second", append(own(21, 30),
-			"blocks accepted from_height=31 to_height=70 txs=80 bytes=4000 latency_p50=50ms latency_max=70ms",
-			"blocks accepted from_height=71 to_height=120 txs=100 bytes=5000 latency_p50=95ms latency_max=120ms")...)
+			"blocks accepted from_height=31 to_height=70 txs=80 bytes=4000 latency_p50=50ms latency_max=70ms push=40",
+			"blocks accepted from_height=71 to_height=120 txs=100 bytes=5000 latency_p50=95ms latency_max=120ms push=50")...)
 		time.Sleep(time.Second)
 		accept(12, 0)
 		slog.New(h).Warn("other")
 		h.Flush()
 		expect("after a pause, and at the stop", append(own(121, 130), "other",
-			"blocks accepted from_height=131 to_height=132 txs=4 bytes=200 latency_p50=131ms latency_max=132ms")...)
+			"blocks accepted from_height=131 to_height=132 txs=4 bytes=200 latency_p50=131ms latency_max=132ms push=2")...)
 	})
 }
 

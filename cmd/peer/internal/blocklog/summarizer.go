@@ -7,6 +7,8 @@ package blocklog
 import (
 	"slices"
 	"time"
+
+	"grapevine/dissemination/arrival"
 )
 
 const (
@@ -21,7 +23,14 @@ type Arrival struct {
 	Height     uint64
 	Txs, Bytes int
 	Latency    time.Duration
-	Own        bool // the peer has produced the block, so that the latency does not count
+	Via        arrival.Via // a peer's own block has no latency, and counts for no way
+	Peer       int
+}
+
+// Way counts the arrivals that came in one way.
+type Way struct {
+	Arrivals int
+	Peers    []int // in the order of their first arrivals
 }
 
 // Summary describes the arrivals of a window that have no lines of their own.
@@ -30,7 +39,8 @@ type Summary struct {
 	From, To           uint64    // the lowest and the highest height
 	Blocks, Txs, Bytes int       // each block counts once, however many peers have accepted it
 	Arrivals           int
-	P50, Max           time.Duration // of the latencies; zero if there are none
+	P50, Max           time.Duration            // of the latencies; zero if there are none
+	Ways               [arrival.CatchUp + 1]Way // by arrival.Via
 }
 
 // Summarizer decides which arrivals have lines of their own, and summarizes the others. It reads no clock. The zero value is ready to use.
@@ -65,10 +75,18 @@ func (s *Summarizer) Add(at time.Time, a Arrival) (show bool) {
 	if _, isCounted := s.before[a.Height]; !known && !isCounted {
 		sum.Blocks, sum.Txs, sum.Bytes = sum.Blocks+1, sum.Txs+a.Txs, sum.Bytes+a.Bytes
 	}
-	if !a.Own {
+	if a.Via != arrival.Own {
 		s.latencies = append(s.latencies, a.Latency)
+		sum.Ways[a.Via].add(a.Peer)
 	}
 	return false
+}
+
+func (w *Way) add(peer int) {
+	w.Arrivals++
+	if !slices.Contains(w.Peers, peer) {
+		w.Peers = append(w.Peers, peer)
+	}
 }
 
 // Due ends the window if its time has passed, or if the clock was set back. It returns the window's summary, if there is one.
@@ -84,15 +102,25 @@ func (s *Summarizer) Flush() (Summary, bool) {
 	if s.end.IsZero() {
 		return Summary{}, false
 	}
-	sum := s.summary
-	if n := len(s.latencies); n > 0 {
-		slices.Sort(s.latencies)
-		sum.P50, sum.Max = s.latencies[(n-1)/2], s.latencies[n-1]
-	}
+	sum, exists := s.Take()
+
 	next := Summarizer{before: s.shown}
 	if len(s.shown) > maxShown {
 		next.busyUntil = s.end.Add(window / 2)
 	}
 	*s = next
+	return sum, exists
+}
+
+// Take returns the summary so far, if there is one. The window continues with an empty summary.
+func (s *Summarizer) Take() (Summary, bool) {
+	sum := s.summary
+	if n := len(s.latencies); n > 0 {
+		slices.Sort(s.latencies)
+		sum.P50, sum.Max = s.latencies[(n-1)/2], s.latencies[n-1]
+	}
+
+	s.summary = Summary{}
+	s.latencies = nil
 	return sum, sum.Arrivals > 0
 }

@@ -35,6 +35,11 @@ func (paint Painter) head(e *entry) string {
 	return paint.clock(e.Time) + "  " + paint.name(e.peer) + "  "
 }
 
+// action returns the line of an action, which stands out among those of the peers.
+func (paint Painter) action(e *entry) string {
+	return paint.clock(e.Time) + "  " + paint(bold, "testnet  >>> "+printable(e.action.String()))
+}
+
 func (paint Painter) clock(at time.Time) string {
 	return paint(faint, at.Local().Format("15:04:05.000"))
 }

@@ -52,6 +52,11 @@ func (p *logPrinter) print(e *entry) error {
 		p.day = day
 		fmt.Fprintln(p.cfg.Out, day)
 	}
+	if e.action != nil {
+		_, err := fmt.Fprintln(p.cfg.Out, paint.action(e))
+		return err
+	}
+
 	level := printable(e.Level)
 	if e.isSevere() {
 		level = paint(red, level)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/internal/test/testkit"
+	"grapevine/internal/text/actionlog"
 	"grapevine/testnet/local"
 )
 
@@ -116,6 +118,37 @@ func TestFollowingSurvivesChangesOfTheLogs(t *testing.T) {
 					t.Errorf("want %q once in\n%s", want, out)
 				}
 			}
+		}
+	})
+}
+
+func TestActionsAreShownInTheirPlaces(t *testing.T) {
+	dir := t.TempDir()
+	n := writeTestnet(t, dir, logLine(2, "INFO", `"first"`)+logLine(5, "INFO", `"second"`))
+	for i, kind := range []actionlog.Kind{actionlog.Start, actionlog.Cut, actionlog.Stop, actionlog.Kill} {
+		testkit.NoError(t, actionlog.Record(dir, actionlog.Action{Time: atHour(3 * i), Kind: kind, Peers: []int{0}}))
+	}
+
+	words := regexp.MustCompile("first|second|start|cut|stop|kill")
+	for tail, want := range map[int]string{-1: "start first cut second stop kill", 1: "second stop kill", 0: ""} {
+		var out strings.Builder
+		testkit.NoError(t, PrintLogs(t.Context(), dir, n, LogsConfig{Out: &out, Paint: plain, Tail: tail}))
+		if strings.Join(words.FindAllString(out.String(), -1), " ") != want {
+			t.Errorf("the tail %d is\n%swant %q", tail, &out, want)
+		}
+	}
+}
+
+func TestFollowingFindsAnAddedPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, out := t.TempDir(), &testkit.Buffer{}
+		before := writeTestnet(t, dir, "old\n", "new\n")
+		before.Peers = before.Peers[:1]
+
+		go PrintLogs(t.Context(), dir, before, LogsConfig{Out: out, Paint: plain, Follow: true})
+		synctest.Wait()
+		if out.String() != "peer 1   new\n" {
+			t.Errorf("got %q, want only the line of peer 1", out)
 		}
 	})
 }

@@ -8,11 +8,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"grapevine/cmd/peer/internal/blocklog"
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/text/actionlog"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
@@ -84,8 +86,13 @@ func (w *Watcher) print(e *entry) error {
 	if err := w.printSummary(w.summarizer.Due(e.Time)); err != nil {
 		return err
 	}
+	if e.action != nil { // no summary mixes the blocks before and after an action
+		if err := w.printSummary(w.summarizer.Take()); err != nil {
+			return err
+		}
+	}
 	if f := e.Fact; f != nil && !w.cfg.All {
-		if !w.summarizer.Add(e.Time, blocklog.Arrival{Height: f.Height, Txs: f.Txs, Bytes: f.Bytes, Latency: f.Latency, Own: f.Via == arrival.Own}) {
+		if !w.summarizer.Add(e.Time, blocklog.Arrival{Height: f.Height, Txs: f.Txs, Bytes: f.Bytes, Latency: f.Latency, Via: f.Via, Peer: e.peer}) {
 			return nil
 		}
 	}
@@ -102,14 +109,41 @@ func (w *Watcher) printSummary(s blocklog.Summary, exists bool) error {
 	if s.Max > 0 {
 		text += fmt.Sprintf("  p50 %.1f ms  max %.1f ms", 1000*s.P50.Seconds(), 1000*s.Max.Seconds())
 	}
-	_, err := fmt.Fprintln(w.cfg.Out, text)
+
+	ways := waysText(s)
+	if ways != "" && !w.fits(len(printable(text+ways))) {
+		text += fmt.Sprintf("\n%12s", "")
+	}
+	_, err := fmt.Fprintln(w.cfg.Out, text+ways)
 	return err
+}
+
+// maxNamedPeers is the number of peers up to which a summary names those that have fetched missed blocks.
+const maxNamedPeers = 3
+
+// waysText counts a summary's arrivals by their ways, as in "  push 60  catch-up 361 (peer 3)".
+func waysText(s blocklog.Summary) (text string) {
+	for via := arrival.Push; via <= arrival.CatchUp; via++ {
+		way := s.Ways[via]
+		if way.Arrivals == 0 {
+			continue
+		}
+		text += fmt.Sprintf("  %s %d", via, way.Arrivals)
+
+		isRepair := via == arrival.Pull || via == arrival.CatchUp
+		if isRepair && len(way.Peers) <= maxNamedPeers {
+			text += " (" + actionlog.PeersText(slices.Sorted(slices.Values(way.Peers))) + ")"
+		}
+	}
+	return text
 }
 
 // format returns the text of a line, or "" if the watcher omits such lines.
 func (w *Watcher) format(e *entry) string {
 	paint := w.cfg.Paint
 	switch {
+	case e.action != nil:
+		return paint.action(e)
 	case e.isPlain && len(bytes.TrimSpace(e.raw)) == 0:
 		return ""
 	case e.isPlain:

@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/test/testkit"
+	"grapevine/internal/text/actionlog"
 	"grapevine/testnet/report"
 )
 
@@ -33,11 +35,11 @@ func TestWatchedLinesFit(t *testing.T) {
 	}
 }
 
-// Fifty blocks a second at two peers take a line a second, unless every line is wanted. No block is left out.
+// Fifty blocks a second at two peers take a line a second, unless every line is wanted. No block is left out, and an action divides its second.
 func TestFrequentBlocksAreSummarized(t *testing.T) {
 	begun := time.Date(2026, 1, 1, 0, 0, 0, 0, time.Local)
 	var logs []string
-	for peer, via := range []string{"own", "push"} {
+	for peer, via := range []string{"own", "pull"} {
 		var text strings.Builder
 		for height := 1; height <= 100; height++ {
 			at := begun.Add(time.Duration(20*(height-1)+peer) * time.Millisecond).Format(time.RFC3339Nano)
@@ -45,11 +47,14 @@ func TestFrequentBlocksAreSummarized(t *testing.T) {
 		}
 		logs = append(logs, text.String())
 	}
+	dir := t.TempDir()
+	testkit.NoError(t, actionlog.Record(dir, actionlog.Action{Time: begun.Add(1090 * time.Millisecond), Kind: actionlog.Heal, Peers: []int{1}}))
+
 	watch := func(all bool) []string {
 		var out strings.Builder
 		done := make(chan struct{})
 		close(done)
-		w := Watcher{cfg: Config{Out: &out, Paint: plain, All: all}, logs: merger{dir: t.TempDir()}}
+		w := Watcher{cfg: Config{Out: &out, Paint: plain, All: all}, logs: merger{dir: dir}}
 		w.logs.use(writeTestnet(t, w.logs.dir, logs...))
 		if err := w.Run(t.Context(), done); err != nil {
 			t.Fatal(err)
@@ -57,13 +62,15 @@ func TestFrequentBlocksAreSummarized(t *testing.T) {
 		return strings.Split(strings.TrimSpace(out.String()), "\n")
 	}
 	want := []string{
-		"00:00:00.981  blocks 11-50   120 txs  p50 30.0 ms  max 50.0 ms",
-		"00:00:01.981  blocks 51-100   150 txs  p50 75.0 ms  max 100.0 ms",
+		"00:00:00.981  blocks 11-50   120 txs  p50 30.0 ms  max 50.0 ms  pull 40 (peer 1)",
+		"00:00:01.081  blocks 51-55    15 txs  p50 53.0 ms  max 55.0 ms  pull 5 (peer 1)",
+		"00:00:01.090  testnet  >>> heal peer 1",
+		"00:00:01.981  blocks 56-100   135 txs  p50 78.0 ms  max 100.0 ms  pull 45 (peer 1)",
 	}
-	if got := watch(false); len(got) != 22 || !slices.Equal(got[20:], want) {
+	if got := watch(false); len(got) != 24 || !slices.Equal(got[20:], want) {
 		t.Errorf("it printed\n%s\nwant 20 lines, and then\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if got := watch(true); len(got) != 200 {
-		t.Errorf("%d lines of all 200", len(got))
+	if got := watch(true); len(got) != 201 {
+		t.Errorf("%d lines of all 201", len(got))
 	}
 }

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/text/actionlog"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
@@ -16,12 +18,14 @@ import (
 // watchInterval is the interval between reads of the logs. It is too short for users to notice a delay.
 const watchInterval = 50 * time.Millisecond
 
-// entry is a line of a peer's log.
+// entry is a line of a peer's log, or an action.
 type entry struct {
 	report.Line // of a plain line only the time is set, to that of the line before it
 	peer        int
 	raw         []byte // the text of a plain line
 	isPlain     bool   // the line has no known format, as in a stack trace
+
+	action *actionlog.Action // unless it is nil, only the time is set beside it
 }
 
 // merger reads the logs of a testnet in the order of their times. It holds one line of each log.
@@ -33,6 +37,9 @@ type merger struct {
 	genesis block.ID
 	numbers map[string]int // by peer ID
 	logs    []*logFollower
+	actions *logFollower // one of logs; nil beside the applications' output, which has no times
+
+	isBeforeTail bool // no line of the logs' tails has been read, so actions are too old to be shown
 }
 
 // use begins at the start of a testnet's logs.
@@ -40,7 +47,20 @@ func (m *merger) use(n *local.Network) {
 	m.genesis = n.GenesisID
 	m.numbers = map[string]int{}
 	m.logs = nil
+	m.addPeers(n)
+
+	if !m.app {
+		m.actions = &logFollower{path: filepath.Join(m.dir, actionlog.File)}
+		m.logs = append(m.logs, m.actions)
+	}
+}
+
+// addPeers begins at the start of the logs of those peers that are new.
+func (m *merger) addPeers(n *local.Network) {
 	for _, p := range n.Peers {
+		if _, isKnown := m.numbers[p.ID]; isKnown {
+			continue
+		}
 		m.numbers[p.ID] = p.Index
 		if len(m.only) > 0 && !slices.Contains(m.only, p.Index) {
 			continue
@@ -54,9 +74,13 @@ func (m *merger) use(n *local.Network) {
 	}
 }
 
-// seekTail is logFollower.seekTail for all logs.
+// seekTail is logFollower.seekTail for all logs. The actions begin with the oldest line that remains.
 func (m *merger) seekTail(lines int, isLastRead bool) error {
+	m.isBeforeTail = lines > 0
 	for _, l := range m.logs {
+		if l == m.actions && m.isBeforeTail {
+			continue
+		}
 		if err := l.seekTail(lines, isLastRead); err != nil {
 			return fmt.Errorf("reading logs: %w", err)
 		}
@@ -64,14 +88,10 @@ func (m *merger) seekTail(lines int, isLastRead bool) error {
 	return nil
 }
 
-// follow calls poll at intervals, until ctx ends, or once more after done is closed. If another testnet has taken the directory, it says so, and
-// turns to that one.
+// follow calls poll at intervals, until ctx ends, or once more after done is closed.
 func (m *merger) follow(ctx context.Context, done <-chan struct{}, out io.Writer, poll func() error) error {
 	for isLast := false; ; {
-		if n, err := local.Open(m.dir); err == nil && n.GenesisID != m.genesis { // between two testnets there is none
-			fmt.Fprintf(out, "(a new testnet: %s with %s)\n", n.ChainID, report.Count(len(n.Peers), "peer"))
-			m.use(n)
-		}
+		m.refresh(out)
 		err := poll()
 		if ctx.Err() != nil {
 			return nil // an interrupt is the usual end
@@ -87,6 +107,19 @@ func (m *merger) follow(ctx context.Context, done <-chan struct{}, out io.Writer
 			isLast = true
 		case <-time.After(watchInterval):
 		}
+	}
+}
+
+// refresh finds added peers. If another testnet has taken the directory, it says so, and turns to that one.
+func (m *merger) refresh(out io.Writer) {
+	n, err := local.Open(m.dir)
+	switch {
+	case err != nil: // between two testnets there is none
+	case n.GenesisID == m.genesis:
+		m.addPeers(n)
+	default:
+		fmt.Fprintf(out, "(a new testnet: %s with %s)\n", n.ChainID, report.Count(len(n.Peers), "peer"))
+		m.use(n)
 	}
 }
 
@@ -107,13 +140,19 @@ func (m *merger) read(ctx context.Context, isLastRead bool, show func(*entry) er
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if err := show(heads[i]); err != nil {
-			return err
+		if heads[i].action == nil {
+			m.isBeforeTail = false
+		}
+		if !m.isBeforeTail {
+			if err := show(heads[i]); err != nil {
+				return err
+			}
 		}
 		if heads[i], err = m.next(m.logs[i], isLastRead); err != nil {
 			return err
 		}
 	}
+	m.isBeforeTail = false
 	return nil
 }
 
@@ -125,6 +164,14 @@ func (m *merger) next(l *logFollower, isLastRead bool) (*entry, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading logs: %w", err)
+	}
+
+	if l == m.actions {
+		action, isAction := actionlog.Parse(raw)
+		if !isAction {
+			return m.next(l, isLastRead)
+		}
+		return &entry{Line: report.Line{Time: action.Time}, action: &action}, nil
 	}
 
 	line, err := report.ParseLine(l.peer, raw)

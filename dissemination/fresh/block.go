@@ -26,7 +26,7 @@ type entry struct {
 	txSet                       // the transactions that this peer has; invalid in stage FetchingIDs
 	prefill       prefill       // transactions included in this peer's announcement
 	relayed       bool          // this peer has relayed the announcement
-	pushed        bool          // this peer has sent it along the block's tree: see push.go
+	pushed        bool          // this peer has sent it along the block's tree: see tree.go
 	isPrivate     bool          // see message.Private
 	partial       int           // number of partial seals that have arrived
 	seal          *message.Seal // goes before each announcement, since this peer has admitted the block only with it; nil: none

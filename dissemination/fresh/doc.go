@@ -17,7 +17,7 @@
 //   - Full transaction IDs are served only after the body has been verified. A transaction is served as soon as it matches
 //     its short ID in the block.
 //
-// In a large network, a small block whose transactions the pools lack travels along a tree instead (push.go).
+// In a large network, a small block whose transactions the pools lack travels along a tree instead (tree.go).
 //
 // The announcement of a coded block consists of its header and the Merkle cap of its body. Package spread obtains the
 // ID list and the body.

@@ -18,50 +18,74 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 	h := &m.Header
 	known := d.blocks.get(m.Block.ID)
 	first := known == nil
-	if !first {
+
+	// The header.
+	switch {
+	case !first:
 		*h = known.header // the ID does not cover the signature, which may become part of evidence
-	}
-	if first && d.blocks.refusal(m.Block.ID) != nil { // the producer's fault, not the sender's
-		return nil
-	}
-	if first && !d.view.loadCommitted(h) {
-		switch err := d.view.checkHeader(h); {
-		case errors.Is(err, errUnsettled): // catch-up fetches the block later
-			return nil
-		case err != nil:
+	case d.blocks.refusal(m.Block.ID) != nil:
+		return nil // the producer's fault, not the sender's
+	default:
+		err := d.checkNewHeader(h, m.Block.ID)
+		if errors.Is(err, errUnsettled) {
+			return nil // catch-up fetches the block later
+		}
+		if err != nil {
 			return err
 		}
-		if h.Coding != 0 {
-			d.prepareCoding()
-		}
-		d.view.lastVerified.Store(h.Height)
-		d.view.checkAgainstChain(h, m.Block.ID)
 	}
-	if h.Coding != 0 && !m.HasIDList { // ID list and body arrive as shards
+
+	// If the ID list and the body arrive as shards, only the Merkle cap follows.
+	isCoded := h.Coding != 0
+	if isCoded && !m.HasIDList {
 		if err := checkMerkleCap(m); err != nil {
 			return err
 		}
 		d.post(func(l *loop, now time.Time) { l.handleAnnounce(now, from, m, first) })
 		return nil
 	}
+
+	// The ID list. If it matches the header but is malformed, that is the producer's fault, not the sender's.
 	if err := h.CheckList(m.IDList); err != nil {
 		return err
 	}
-	if h.Coding != 0 {
-		if _, err := h.DecodeList(m.IDList); err != nil { // the producer's fault, not the sender's
-			d.post(func(l *loop, _ time.Time) {
-				if l.finality.Admit(m.Block.ID, &h.Header) != message.Declined {
-					l.handleMalformedPart(h, message.PartIDList, m.IDList, err)
-				}
-			})
+	if isCoded {
+		if _, err := h.DecodeList(m.IDList); err != nil {
+			d.post(func(l *loop, _ time.Time) { l.handleMalformedList(m, err) })
 			return nil
 		}
 	}
+
+	// The prefilled transactions.
 	if err := d.checkPrefill(from, m); err != nil {
 		return err
 	}
 	d.post(func(l *loop, now time.Time) { l.handleAnnounce(now, from, m, first) })
 	return nil
+}
+
+// checkNewHeader verifies the header of a block that is not in progress, unless the ledger has it.
+func (d *Driver) checkNewHeader(h *block.SignedHeader, id block.ID) error {
+	if d.view.loadCommitted(h) {
+		return nil
+	}
+	if err := d.view.checkHeader(h); err != nil {
+		return err
+	}
+
+	if h.Coding != 0 {
+		d.prepareCoding()
+	}
+	d.view.lastVerified.Store(h.Height)
+	d.view.checkAgainstChain(h, id)
+	return nil
+}
+
+// handleMalformedList handles a signed ID list that cannot be decoded, unless this peer would decline the block anyway.
+func (l *loop) handleMalformedList(m *message.Announce, err error) {
+	if l.finality.Admit(m.Block.ID, &m.Header.Header) != message.Declined {
+		l.handleMalformedPart(&m.Header, message.PartIDList, m.IDList, err)
+	}
 }
 
 // checkMerkleCap checks an announcement whose ID list and body arrive as shards.
@@ -80,16 +104,21 @@ func checkMerkleCap(m *message.Announce) error {
 func (d *Driver) checkPrefill(from wire.PeerID, m *message.Announce) error {
 	key := m.Header.ShortKey()
 	for i, t := range m.Prefill {
-		if index := int(m.PrefillIndexes[i]); key.Short(t.ID()) != block.ShortAt(m.IDList, index) {
+		index := int(m.PrefillIndexes[i])
+		if key.Short(t.ID()) != block.ShortAt(m.IDList, index) {
 			return fmt.Errorf("prefilled transaction %s does not match short ID %d of the block at height %d", t.ID().Short(), index, m.Header.Height)
 		}
 	}
-	if len(m.Prefill) > 0 && m.Header.Height <= d.cfg.Ledger.Tip().Height { // of no use any more, but the core may be behind the ledger
+
+	// The transactions of a committed block are of no use. The core still gets the announcement, since it may be behind the ledger.
+	isUseless := len(m.Prefill) > 0 && m.Header.Height <= d.cfg.Ledger.Tip().Height
+	if isUseless {
 		bytes := sizeOf(m.Prefill)
 		d.post(func(l *loop, _ time.Time) { l.core.Unrequested(m.Block.ID, bytes) })
 		m.Prefill, m.PrefillIndexes = nil, nil // the sizes stay, for the count of duplicates if the core does not know the block
 		return nil
 	}
+
 	verified, err := d.verifyNew(m.Prefill)
 	d.laneLimits[m.Lane()].spend(from, time.Duration(verified)*prefillCost)
 	return err
@@ -101,6 +130,7 @@ func (v *chainView) loadCommitted(h *block.SignedHeader) bool {
 	if h.Height > v.cfg.Ledger.Tip().Height {
 		return false
 	}
+
 	stored, err := v.cfg.Ledger.Header(h.Height)
 	if err != nil || stored.Header != h.Header {
 		return false
@@ -114,14 +144,23 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 	if first && l.cfg.Ledger.State().Rules().IsOrderer(m.Header.Producer) { // a block may have removed it since the header's check
 		l.noteSigned(&m.Header.Header)
 	}
-	isNew, isReplaced := !l.blocks.isAnnounced(m.Block.ID), l.core.ReplacesShards(from, m)
-	if isNew && !first || (isNew || isReplaced) && !l.admit(now, from, m) { // the former: the block was forgotten after its header was verified
+
+	isNew := !l.blocks.isAnnounced(m.Block.ID)
+	isReplaced := l.core.ReplacesShards(from, m)
+	if isNew && !first {
+		return // the block was forgotten after its header was verified
+	}
+	needsAdmission := isNew || isReplaced
+	if needsAdmission && !l.admit(now, from, m) {
 		return
 	}
-	if isReplaced && l.core.Displace(now, m.Block.ID) { // also a sealed block: the cores keep its seal
+
+	// An ID list takes the place of shards. That also holds for a sealed block, since the cores keep its seal.
+	if isReplaced && l.core.Displace(now, m.Block.ID) {
 		l.drain(now) // the table forgets the block before it is added again
 		isNew = true
 	}
+
 	matched, ok := l.recordAnnounce(now, from, m)
 	if !ok {
 		return
@@ -132,6 +171,7 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 		}
 		return matched[index].Size()
 	})
+
 	switch {
 	case !l.core.Known(m.Block.ID): // the core has ignored the announcement
 		l.blocks.forget(m.Block.ID)
@@ -155,7 +195,8 @@ func (l *loop) noteSigned(h *block.Header) {
 // recordAnnounce stores the parts of the block that an announcement contains, and reports whether to pass the
 // announcement to the core. For a new block it returns the pool's transactions by their index.
 func (l *loop) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announce) (matched []*block.Tx, ok bool) {
-	switch b := l.blocks.get(m.Block.ID); {
+	b := l.blocks.get(m.Block.ID)
+	switch {
 	case b == nil:
 		if l.contradicts(&m.Header, m.Block.ID) || !l.makeRoom(now, &m.Block, false) {
 			return nil, false
@@ -163,8 +204,10 @@ func (l *loop) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 		if l.core.HasRoom(&m.Block) { // otherwise the ledger may have the block
 			matched = l.addAnnounced(m)
 		}
+
 	case b.coded != nil && l.blocks.coded(m.Block.ShortID()) != b.coded: // a block that this peer spreads has taken the short ID
 		return nil, false
+
 	case b.idList != nil && !b.stored:
 		const noRequest = 0 // the transactions do not answer a Fetch
 		if !l.setTxs(now, from, noRequest, b, m.PrefillIndexes, m.Prefill) {
@@ -182,19 +225,26 @@ func (l *loop) addAnnounced(m *message.Announce) (matched []*block.Tx) {
 	if h.Coding != 0 && !m.HasIDList {
 		coded = newCodedBlock(h, m.Block.ID, m.MerkleCap)
 	}
+
 	b := l.blocks.announce(h, m.Block.ID, m.IDList, coded)
 	b.isOthers.Store(m.Admission == message.Private)
 	if coded != nil {
-		b.merkleCap, l.repeatedBytes = m.MerkleCap, 0
+		b.merkleCap = m.MerkleCap
+		l.repeatedBytes = 0
 		return nil
 	}
+
 	l.inflow.isFetching.Store(true) // before the search, so that no transaction arrives unnoticed
 	matched = l.cfg.Pool.Match(b.key, m.IDList[:len(b.txs)*block.ShortSize])
-	if copy(b.txs, matched); !b.countTxs() { // short IDs have matched other transactions
+	copy(b.txs, matched)
+	if !b.countTxs() { // short IDs have matched other transactions
 		clear(b.txs)
-		matched, b.txBytes = nil, 0
+		b.txBytes = 0
+		matched = nil
 	}
-	if ok, _ := b.setTxs(m.PrefillIndexes, m.Prefill); !ok { // onAnnounce has checked all but the size
+
+	fits, _ := b.setTxs(m.PrefillIndexes, m.Prefill) // onAnnounce has checked all but the size
+	if !fits {
 		m.PrefillIndexes, m.PrefillSizes = nil, nil
 	}
 	return matched

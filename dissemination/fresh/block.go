@@ -102,7 +102,7 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 
 	// Without shards, the announcement itself takes along the transactions that the pools probably lack.
 	if !b.asShards {
-		if e.announcer.pushOwn(now, b, txs) {
+		if e.announcer.pushOwnAlongTree(now, b, txs) {
 			return
 		}
 		if b.isSmall() && e.doubtsPools(d) {
@@ -110,7 +110,9 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 		}
 		b.prefill = e.announcer.likelyUnknown(now, b, txs)
 	}
-	e.announcer.announceOwn(now, b, sending)
+
+	e.announcer.announcePostponed() // neighbours get announcements in the order of their heights
+	e.announcer.push(now, b, "", sending)
 }
 
 // addOwn adds a complete block of this peer, in place of an announced copy. The neighbours that have requested it are
@@ -201,7 +203,7 @@ func (e *Engine) firstAnnouncement(now time.Time, b *entry, from *neighbour, m *
 
 	if b.asShards { // package spread obtains the body
 		if isNews {
-			e.announcer.relay(b, from.id)
+			e.announcer.push(now, b, from.id, Sending{})
 		}
 		return 0
 	}
@@ -223,9 +225,9 @@ func (e *Engine) firstAnnouncement(now time.Time, b *entry, from *neighbour, m *
 	}
 
 	// The announcement does not wait for the body.
-	e.announcer.pushReceived(now, b, from.id, m)
+	e.announcer.relayAlongTree(now, b, from.id, m)
 	if isNews {
-		e.announcer.relay(b, from.id)
+		e.announcer.push(now, b, from.id, Sending{})
 	}
 
 	e.fetcher.proceed(now, b)
@@ -242,10 +244,10 @@ func (e *Engine) duplicateAnnouncement(now time.Time, b *entry, from wire.PeerID
 		b.plannedShards = max(b.plannedShards, m.PlannedShards)
 	} else {
 		e.fetcher.addSource(now, b, from, m.Complete)
-		e.announcer.pushReceived(now, b, from, m)
+		e.announcer.relayAlongTree(now, b, from, m)
 	}
 	if !m.Pulled { // the block has not been relayed yet if all earlier announcements answered pulls
-		e.announcer.relay(b, from)
+		e.announcer.push(now, b, from, Sending{})
 	}
 
 	hasOnlyHeader := b.block.Coded() && !m.HasIDList

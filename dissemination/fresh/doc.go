@@ -5,6 +5,8 @@
 // anti-entropy (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987, §1.3 and §1.4). The rumor is
 // a compact block (BIP 152).
 //
+// Begin with push.go, the push to random neighbours, and pull.go, the periodic pull of digests.
+//
 // Invariants:
 //
 //   - A block's announcement is relayed at most once (infect and die), and at most once along its tree, after the driver has

@@ -22,18 +22,20 @@ type postponed struct {
 	at    time.Time // when to send them; zero: there are none
 }
 
-// announceOwn announces a block that this peer has produced: to idle neighbours later, and to the others at once.
-func (a *announcer) announceOwn(now time.Time, b *entry, sending Sending) {
-	a.announcePostponed() // neighbours get announcements in the order of their heights
-	var first []wire.PeerID
-	for _, p := range a.takeReceivers(b, "") {
+// postponeIdle postpones the announcements of a block to idle neighbours, and returns the other receivers.
+func (a *announcer) postponeIdle(now time.Time, b *entry, to []wire.PeerID, sending Sending) (others []wire.PeerID) {
+	if len(sending.Idle) == 0 {
+		return to
+	}
+
+	for _, p := range to {
 		if slices.Contains(sending.Idle, p) {
-			a.postponed = postponed{b, append(a.postponed.to, p), now.Add(sending.IdleWait)}
+			a.postponed = postponed{block: b, to: append(a.postponed.to, p), at: now.Add(sending.IdleWait)}
 		} else {
-			first = append(first, p)
+			others = append(others, p)
 		}
 	}
-	a.announce(b, "", first)
+	return others
 }
 
 // announcePostponed sends the postponed announcements to the neighbours that are still there, unless the block is forgotten.

@@ -44,6 +44,24 @@ func (e *Engine) SetPushTrees(treeOf func(b message.Block, isOwn bool) (PushTree
 	e.announcer.treeOf = treeOf
 }
 
+// SetTrees sets the function that chooses the receivers of a coded block's announcement by the trees of its shards. If the function
+// reports false, or Config.Fanout is set, the receivers are random.
+func (e *Engine) SetTrees(targets func(now time.Time, b message.Block) ([]wire.PeerID, bool)) {
+	e.announcer.treeTargets = targets
+}
+
+// shardChildren returns this peer's children in the trees of a block's shards, and reports whether the announcement
+// that a neighbour has sent follows these trees.
+func (a *announcer) shardChildren(b *entry, from wire.PeerID) ([]wire.PeerID, bool) {
+	usesTrees := a.treeTargets != nil && a.cfg.Fanout <= 0 // a set fan-out means random receivers
+	if !usesTrees || !b.asShards || from == "" {
+		return nil, false
+	}
+
+	children, ok := a.treeTargets(b.facts.FirstSeen, b.block)
+	return slices.DeleteFunc(children, func(id wire.PeerID) bool { return id == from }), ok
+}
+
 // deadline returns when announceDue has something to send; zero means never.
 func (a *announcer) deadline() time.Time {
 	if len(a.lazy) == 0 {
@@ -62,8 +80,8 @@ func (a *announcer) pushTree(b *entry, p prefill) (PushTree, bool) {
 	return a.treeOf(b.block, b.facts.Via == arrival.Own)
 }
 
-// pushOwn pushes a block that this peer has produced along its tree. It returns false if the block takes no tree.
-func (a *announcer) pushOwn(now time.Time, b *entry, txs []ProposedTx) bool {
+// pushOwnAlongTree pushes a block that this peer has produced along its tree. It returns false if the block takes no tree.
+func (a *announcer) pushOwnAlongTree(now time.Time, b *entry, txs []ProposedTx) bool {
 	var p prefill
 	for i, t := range txs {
 		if t.LikelyUnknown(now) {
@@ -89,9 +107,9 @@ func (a *announcer) pushOwn(now time.Time, b *entry, txs []ProposedTx) bool {
 	return true
 }
 
-// pushReceived relays an announcement with transactions along the block's tree. Unless the
-// announcement has come the expected way, the caller's relay sends it to random neighbours too.
-func (a *announcer) pushReceived(now time.Time, b *entry, from wire.PeerID, m *message.Announce) {
+// relayAlongTree relays an announcement with transactions along the block's tree. Unless the
+// announcement has come the expected way, the caller's push sends it to random neighbours too.
+func (a *announcer) relayAlongTree(now time.Time, b *entry, from wire.PeerID, m *message.Announce) {
 	isNews := !b.pushed && !m.Pulled && b.block.Height > a.tip.Height
 	mayRelay := !b.isPrivate && a.mayAnnounce(b.block.Height)
 	doubtsTxs := b.stage == FetchingIDs // they have not matched the header
@@ -119,7 +137,7 @@ func (a *announcer) pushReceived(now time.Time, b *entry, from wire.PeerID, m *m
 	children := slices.DeleteFunc(tree.Children, func(id wire.PeerID) bool { return id == from })
 	a.send(b, children, p)
 
-	// Only an orderer pulls headers, and it expects the block from the leader: see pushOwn.
+	// Only an orderer pulls headers, and it expects the block from the leader: see pushOwnAlongTree.
 	isFromLeader := a.pullHeaders && from == a.orderers.Peers[b.block.Signer]
 	cameExpectedWay := from == tree.Parent || isFromLeader
 	if cameExpectedWay && !b.relayed {

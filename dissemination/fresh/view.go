@@ -2,7 +2,6 @@ package fresh
 
 import (
 	"cmp"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -95,15 +94,6 @@ func (v *view) ordererNeighbours() (ids []wire.PeerID) {
 
 // fullMesh reports whether all members are neighbours of each other.
 func (v *view) fullMesh() bool { return wire.FullMesh(v.members, len(v.peers), v.cfg.FullMeshMax) }
-
-// fanout returns the number of neighbours to which an announcement is usually sent.
-func (v *view) fanout() int {
-	if v.cfg.Fanout > 0 {
-		return v.cfg.Fanout
-	}
-	members := max(v.members, len(v.peers)+1)
-	return int(math.Ceil(math.Log(float64(members)))) + 7 // Config.Fanout explains the formula
-}
 
 // isVoter reports whether this peer is one of several orderers.
 func (v *view) isVoter() bool { return v.pullHeaders && v.orderers.NeedSeal }

@@ -71,10 +71,12 @@ func (c *Core) isOverdue(now time.Time, m *member) bool {
 	if silence < c.view.beatInterval()+maxStall {
 		return false
 	}
+
 	phi := m.intervals.phi(silence)
 	if phi >= probePhi {
 		return true
 	}
+
 	isSuspected := slices.ContainsFunc(m.askers, func(a asker) bool { return a.suspects })
 	return isSuspected && (phi >= sharedProbePhi || c.voters.suspectedByMost(m))
 }
@@ -82,58 +84,78 @@ func (c *Core) isOverdue(now time.Time, m *member) bool {
 // detectFailures runs the failure detector for all members, and schedules the next run.
 func (c *Core) detectFailures(now time.Time) {
 	c.due.detection = now.Add(c.view.beatInterval() / detectionsPerBeat)
-	var silent, suspects []*member
 	c.voters.reset()
+
+	var silent, suspects []*member
 	for _, m := range c.view.order {
 		if m == c.view.self || !m.verified {
 			continue
 		}
+
 		if m.state == Alive && c.isOverdue(now, m) {
 			c.setState(now, m, probing)
 			silent = append(silent, m)
 		}
+
 		if m.state == probing {
-			if c.view.sinceStart(now)-m.stateSince >= c.view.probeTimeout() {
+			probeEnd := m.stateSince + c.view.probeTimeout()
+			if c.view.sinceStart(now) >= probeEnd {
 				c.setState(now, m, Suspect)
 				suspects = append(suspects, m)
 			} else {
-				c.detectBy(c.view.started.Add(m.stateSince + c.view.probeTimeout()))
+				c.detectBy(c.view.started.Add(probeEnd))
 			}
 		}
-		if m.state != Suspect {
-			continue
-		}
-		if c.voters.suspectedByMost(m) || c.view.sinceStart(now)-m.stateSince >= suspicionTimeout+c.view.beatInterval() {
+
+		if m.state == Suspect && c.isSuspicionConfirmed(now, m) {
 			c.stats.Deaths++
 			c.setState(now, m, Dead)
 		}
 	}
+
 	c.probe(now, silent)
 	c.announceSuspects(now, suspects)
-	if slices.ContainsFunc(suspects, func(m *member) bool { return m.linked || m.selected }) {
+
+	// A suspect neighbour is replaced at once.
+	isNeighbour := func(m *member) bool { return m.linked || m.selected }
+	if slices.ContainsFunc(suspects, isNeighbour) {
 		c.selection.selectSoon(now)
 	}
 }
+
+// isSuspicionConfirmed reports whether a suspect is dead. The smaller side of a partition gets no majority, so it waits
+// for the time-out.
+func (c *Core) isSuspicionConfirmed(now time.Time, m *member) bool {
+	suspectFor := c.view.sinceStart(now) - m.stateSince
+	hasTimedOut := suspectFor >= suspicionTimeout+c.view.beatInterval()
+	return c.voters.suspectedByMost(m) || hasTimedOut
+}
+
+// isSuspected reports whether this peer votes against a member.
+func (m *member) isSuspected() bool { return m.state == Suspect || m.state == Dead }
 
 // announceSuspects announces new suspects to all neighbours. Because of the neighbours' rate limits, one message contains
 // all new suspects of an interval of suspicionsEvery.
 func (c *Core) announceSuspects(now time.Time, suspects []*member) {
 	c.detector.newSuspects = append(c.detector.newSuspects, suspects...)
-	switch {
-	case len(c.detector.newSuspects) == 0: // there is nothing to announce
-	case now.Before(c.due.suspicions):
+	if len(c.detector.newSuspects) == 0 {
+		return
+	}
+	if now.Before(c.due.suspicions) {
 		c.detectBy(c.due.suspicions)
-	default:
-		c.due.suspicions = now.Add(suspicionsEvery)
-		stillSuspect := slices.DeleteFunc(c.detector.newSuspects, func(m *member) bool { return m.state != Suspect && m.state != Dead })
-		c.detector.newSuspects = nil
-		if len(stillSuspect) == 0 {
-			return
-		}
-		slices.SortFunc(stillSuspect, func(a, b *member) int { return compareKeys(a.Owner, b.Owner) })
-		for _, k := range c.net.linkedPeers() {
-			c.net.sendSilent(now, k, stillSuspect, true)
-		}
+		return
+	}
+	c.due.suspicions = now.Add(suspicionsEvery)
+
+	stillSuspect := slices.DeleteFunc(c.detector.newSuspects, func(m *member) bool { return !m.isSuspected() })
+	c.detector.newSuspects = nil
+	if len(stillSuspect) == 0 {
+		return
+	}
+
+	slices.SortFunc(stillSuspect, func(a, b *member) int { return compareKeys(a.Owner, b.Owner) })
+	for _, k := range c.net.linkedPeers() {
+		c.net.sendSilent(now, k, stillSuspect, true)
 	}
 }
 
@@ -146,16 +168,22 @@ func (c *Core) announceSuspects(now time.Time, suspects []*member) {
 // some time to send it their views.
 func (c *Core) reap(now time.Time) {
 	c.events.expireQuotas(now)
+
 	mayEvict := !c.cfg.Permissioned && now.Sub(c.isolatedAt) >= gossipDepartedFor
 	for i := len(c.view.order) - 1; i >= 0; i-- { // backwards, since evict removes the i-th member
 		m := c.view.order[i]
-		switch age := c.view.sinceStart(now) - m.stateSince; {
-		case m.linked: // keep the member
-		case m.departed() && (age >= departedFor && mayEvict || !m.verified && age >= gossipDepartedFor):
-			c.evict(now, m) // other peers no longer gossip the member
-		case !m.departed() && !m.verified && age >= tentativeFor:
+		if m.linked {
+			continue
+		}
+
+		age := c.view.sinceStart(now) - m.stateSince
+		isLongGone := m.departed() && age >= departedFor
+		isOldNews := m.departed() && age >= gossipDepartedFor // other peers no longer gossip the member
+		isStillTentative := !m.departed() && !m.verified && age >= tentativeFor
+		switch {
+		case isLongGone && mayEvict, isOldNews && !m.verified, isStillTentative:
 			c.evict(now, m)
-		case m.departed() && age >= gossipDepartedFor && !m.hidden:
+		case isOldNews && !m.hidden:
 			c.view.change(m, func() { m.hidden = true })
 		}
 	}
@@ -170,6 +198,7 @@ func (c *Core) probe(now time.Time, silent []*member) {
 	if len(silent) == 0 {
 		return
 	}
+
 	indirect := 0
 	for _, k := range shuffle(c.rng, c.net.linkedPeers()) {
 		isSilent := slices.ContainsFunc(silent, func(m *member) bool { return m.Owner == k })
@@ -228,18 +257,24 @@ func (c *Core) receiveLiveness(now time.Time, from block.PublicKey, p *Liveness)
 		if m == nil || !m.verified {
 			continue
 		}
-		if m == c.view.self && p.Suspect {
+
+		isSelf := m == c.view.self
+		if isSelf && p.Suspect {
 			c.history.recordOwnSuspicion(now, from)
 		}
-		if m == c.view.self && theirs == m.mark() {
+		if isSelf && theirs == m.mark() {
 			c.refute(now, p.Suspect)
 		}
-		switch ours := m.mark(); {
+
+		ours := m.mark()
+		hasNewerBeat := theirs.Index < ours.Index && m.state == Alive
+		hasOwnBeat := isSelf && ours.Index > 0 // even a known one helps, since this peer has its exact age
+		switch {
 		case ours.Chain != theirs.Chain:
 			records = append(records, missing{record: m.Record})
-		case theirs.Index < ours.Index && m.state == Alive, m == c.view.self && ours.Index > 0:
-			beats = append(beats, m) // a newer heartbeat, or this peer's own heartbeat with its exact age
-		case m != c.view.self:
+		case hasNewerBeat || hasOwnBeat:
+			beats = append(beats, m)
+		case !isSelf:
 			c.addAsker(now, m, asker{
 				prefix:      prefix(from),
 				waiting:     true,
@@ -247,19 +282,25 @@ func (c *Core) receiveLiveness(now time.Time, from block.PublicKey, p *Liveness)
 				answerAbove: uint16(min(theirs.Index, ours.Index)),
 				clearAbove:  uint16(max(theirs.Index, ours.Index)),
 			})
-			if p.Suspect && theirs.Index > ours.Index && (m.state == Suspect || m.state == Dead) {
-				suspects = append(suspects, m) // the neighbour's later heartbeat has cleared this peer's vote at the neighbour: vote again
+
+			// The neighbour's later heartbeat has cleared this peer's vote there, so this peer votes again.
+			isVoteCleared := p.Suspect && theirs.Index > ours.Index
+			if isVoteCleared && m.isSuspected() {
+				suspects = append(suspects, m)
 			}
 		}
 	}
+
 	if len(suspects) > 0 {
 		c.net.sendUrgent(now, from, &Liveness{Silent: marks(suspects), Suspect: true})
 	}
 	if len(beats) > 0 {
 		c.net.sendUrgent(now, from, &Liveness{Beats: c.view.beatReplies(now, beats)})
 	}
+
 	// The rate of this answer is limited, since a small message may cause an answer with many records.
-	if x := c.net.links[from]; len(records) > 0 && x.digestsSent < maxDigests {
+	x := c.net.links[from]
+	if len(records) > 0 && x.digestsSent < maxDigests {
 		x.digestsSent++
 		c.net.send(from, &Delta{Records: takeFitting(c.rng, records)})
 	}
@@ -274,6 +315,7 @@ func (c *Core) addAsker(now time.Time, m *member, a asker) {
 	if a.suspects {
 		c.detectBy(now.Add(voteDelay))
 	}
+
 	i := slices.IndexFunc(m.askers, func(o asker) bool { return o.prefix == a.prefix })
 	switch {
 	case i >= 0:
@@ -301,9 +343,11 @@ func (c *Core) queueReply(now time.Time, to block.PublicKey, m *member) {
 	if len(c.detector.replies) >= maxReplies {
 		return
 	}
+
 	r := reply{to: to, owner: m.Owner, record: m.Record}
 	if m.beat.index > 0 {
-		r.beat, r.record = c.view.beatReplies(now, []*member{m}), nil
+		r.beat = c.view.beatReplies(now, []*member{m})
+		r.record = nil
 	}
 	c.detector.replies = append(c.detector.replies, r)
 }
@@ -319,29 +363,44 @@ func (c *Core) sendReplies(now time.Time) {
 		return
 	}
 	c.due.replies = now.Add(repliesEvery)
+
 	queued := c.detector.replies
 	c.detector.replies = nil
 	slices.SortStableFunc(queued, func(a, b reply) int { return cmp.Or(compareKeys(a.to, b.to), compareKeys(a.owner, b.owner)) })
+
 	for len(queued) > 0 {
-		to, beats, records := queued[0].to, &Liveness{}, []missing(nil)
-		for ; len(queued) > 0 && queued[0].to == to; queued = queued[1:] {
-			r := queued[0]
-			if r.record != nil {
-				records = append(records, missing{record: r.record})
-				continue
-			}
-			n := len(beats.Beats)
-			isDuplicate := n > 0 && beats.Beats[n-1].Owner >= r.beat[0].Owner // the owners in a message must be in ascending order
-			if !isDuplicate && n < maxRequestedBeats/requestedBeatSize {
-				beats.Beats = append(beats.Beats, r.beat...)
-			}
+		to := queued[0].to
+		end := slices.IndexFunc(queued, func(r reply) bool { return r.to != to })
+		if end < 0 {
+			end = len(queued)
 		}
-		if len(beats.Beats) > 0 {
-			c.net.sendUrgent(now, to, beats)
+		c.sendRepliesTo(now, to, queued[:end])
+		queued = queued[end:]
+	}
+}
+
+// sendRepliesTo sends one neighbour's replies, which must be sorted by their owners.
+func (c *Core) sendRepliesTo(now time.Time, to block.PublicKey, replies []reply) {
+	var beats []RequestedBeat
+	var records []missing
+	for _, r := range replies {
+		if r.record != nil {
+			records = append(records, missing{record: r.record})
+			continue
 		}
-		if len(records) > 0 {
-			c.net.sendUrgent(now, to, &Delta{Records: takeFitting(c.rng, records)})
+
+		n := len(beats)
+		isDuplicate := n > 0 && beats[n-1].Owner >= r.beat[0].Owner // the owners in a message must be in ascending order
+		if !isDuplicate && n < maxRequestedBeats/requestedBeatSize {
+			beats = append(beats, r.beat...)
 		}
+	}
+
+	if len(beats) > 0 {
+		c.net.sendUrgent(now, to, &Liveness{Beats: beats})
+	}
+	if len(records) > 0 {
+		c.net.sendUrgent(now, to, &Delta{Records: takeFitting(c.rng, records)})
 	}
 }
 
@@ -353,6 +412,7 @@ func (c *Core) refute(now time.Time, suspected bool) {
 		return
 	}
 	c.advanceBeat(now)
+
 	if suspected && !now.Before(c.due.refutation) { // before due.refutation, no honest peer can suspect this peer again
 		c.due.refutation = now.Add(c.view.beatInterval() + maxStall)
 		for _, k := range c.net.linkedPeers() {

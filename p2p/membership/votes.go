@@ -92,14 +92,19 @@ func (v *voters) isVoter(m *member) bool {
 
 // countVoters lists the current voters, and counts their votes.
 func (v *voters) countVoters() {
-	v.list, v.prefixes, v.votes = v.list[:0], v.prefixes[:0], 0
+	v.list = v.list[:0]
+	v.prefixes = v.prefixes[:0]
 	for i, m := range v.view.order {
-		if v.isVoter(m) {
-			b := v.ballot(m)
-			b.sharers = 0
-			v.list, v.prefixes = append(v.list, voter{m, b}), append(v.prefixes, v.view.prefixes[i])
+		if !v.isVoter(m) {
+			continue
 		}
+		b := v.ballot(m)
+		b.sharers = 0
+		v.list = append(v.list, voter{m, b})
+		v.prefixes = append(v.prefixes, v.view.prefixes[i])
 	}
+
+	v.votes = 0
 	for _, x := range v.list {
 		if x.sharers == 0 { // the first voter with this ballot
 			v.votes++
@@ -114,15 +119,19 @@ func (v *voters) suspectedByMost(m *member) bool {
 	if len(v.list) == 0 {
 		v.countVoters()
 	}
-	maxAgainst := 1 // upper bound of the votes against the member: this peer's vote and a separate vote for each accuser
+
+	// At most this peer and each accuser have a vote against the member. In a large partition, that bound often saves the tally.
+	maxAgainst := 1
 	for _, a := range m.askers {
 		if a.suspects {
 			maxAgainst++
 		}
 	}
-	if 2*maxAgainst <= v.votes-1 { // a majority is impossible; in a large partition, this often saves the tally
+	isMajorityPossible := 2*maxAgainst > v.votes-1
+	if !isMajorityPossible {
 		return false
 	}
+
 	against, total := v.tally(m)
 	return 2*against > total
 }
@@ -136,7 +145,9 @@ func (v *voters) tally(m *member) (against, total int) {
 		}
 		b.suspecting++
 	}
-	if m.state == Suspect || m.state == Dead {
+
+	// Collect the suspicions of this peer and of the other voters on their ballots.
+	if m.isSuspected() {
 		addSuspicion(&v.ownBallot)
 	}
 	for _, a := range m.askers {
@@ -144,10 +155,13 @@ func (v *voters) tally(m *member) (against, total int) {
 			continue
 		}
 		i, found := slices.BinarySearch(v.prefixes, a.prefix)
-		if found && v.list[i].member != m && v.isVoter(v.list[i].member) {
+		isOtherVoter := found && v.list[i].member != m && v.isVoter(v.list[i].member)
+		if isOtherVoter {
 			addSuspicion(v.list[i].ballot)
 		}
 	}
+
+	// The member has no say about itself.
 	total = v.votes
 	var accused *ballot // the member's own ballot; nil: the member is no voter
 	if v.isVoter(m) {
@@ -156,6 +170,8 @@ func (v *voters) tally(m *member) (against, total int) {
 			total--
 		}
 	}
+
+	// A ballot is against the member if most of its sharers are.
 	for _, b := range v.accusing {
 		sharers := b.sharers
 		if b == accused { // the member itself does not count

@@ -141,6 +141,11 @@ func (v *chainView) loadCommitted(h *block.SignedHeader) bool {
 
 // handleAnnounce passes a verified announcement to the core. First means that the header is new.
 func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool) {
+	if l.gossipLog != nil {
+		isDuplicate := l.core.Known(m.Block.ID) || m.Block.Height <= l.cfg.Ledger.Tip().Height
+		l.gossipLog.announced(now, from, m, isDuplicate)
+	}
+
 	if first && l.cfg.Ledger.State().Rules().IsOrderer(m.Header.Producer) { // a block may have removed it since the header's check
 		l.noteSigned(&m.Header.Header)
 	}

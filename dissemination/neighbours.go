@@ -146,6 +146,9 @@ func (l *loop) removeNeighbour(now time.Time, p wire.PeerID) {
 	l.reconciler.PeerDown(p)
 	l.poolSync.connectedAt.forget(p)
 	l.peers.rangeReplies.forget(p)
+	if l.gossipLog != nil {
+		delete(l.gossipLog.asked, p)
+	}
 }
 
 // PeerLeaving implements p2p.LeavingHandler.

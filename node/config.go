@@ -76,6 +76,8 @@ type Config struct {
 	// GossipTxs sends the transactions of this node's clients to every pool at once. Otherwise, in a large network, they are routed to the
 	// orderers, and most peers first see them in a block.
 	GossipTxs bool
+	// LogGossip logs each push of a block, each duplicate and each pull, at the level INFO.
+	LogGossip bool
 
 	// Alone means that the network has no other peer. If Alone is false, an orderer with a data directory signs nothing
 	// after a start until other peers have reported their heights, since the directory may be an old backup.

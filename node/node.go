@@ -313,6 +313,7 @@ func (n *Node) openDriver() error {
 		Host:      n.host,
 		Protocol:  protocol,
 		GossipTxs: n.cfg.GossipTxs,
+		LogGossip: n.cfg.LogGossip,
 		Seed:      n.cfg.Seed,
 
 		OnAccepted:   n.onAccepted,

@@ -71,6 +71,7 @@ var others = map[string][2]string{
 	"log_level":             {"debug", `"debug"`},
 	"log_format":            {"json", `"json"`},
 	"log_blocks":            {"all", `"all"`},
+	"log_gossip":            {"true", "true"},
 	"gossip_txs":            {"true", "true"},
 	"block_timeout":         {"1.5s", `"1.5s"`},
 	"round_timeout":         {"2s", `"2s"`},

@@ -10,3 +10,12 @@ const (
 	NodeStarted   = "node started"
 	PeerCutOff    = "peer cut off" // the attribute "peer" is the peer's ID; the other attributes describe the reason
 )
+
+// The lines of the setting log_gossip. Their attribute "id" is a block's short ID. docs/log-messages.md lists the others.
+const (
+	BlockPushed      = "block pushed"
+	DuplicatePush    = "duplicate push"
+	PullSent         = "pull sent"
+	PullAnswered     = "pull answered"
+	PullFoundNothing = "pull found nothing"
+)

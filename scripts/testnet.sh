@@ -11,15 +11,19 @@ Usage: scripts/testnet.sh COMMAND [FLAGS]
 
   up [-n 7]                 make a testnet and start it, or start one again
      [--latency 50ms] [--bandwidth 20mbit] [--loss 1%]   on emulated links
+     [--log-gossip]                                      log each push and pull
      [--mode push|pull|push-pull] [--fanout N]           how blocks spread
   status                    how each peer is doing
   submit FILE | -           submit each line through peers chosen at random
   load --rate R --duration D --size B
   watch                     the blocks as they spread
   logs [PEER…] [-f]         the peers' logs
-  kill PEER | start PEER    SIGKILL a peer; start it again
+  add [--through PEER]      a new peer joins through one member
+  kill PEER… | stop PEER…   crash peers; stop them cleanly
+  start PEER…               start them again
+  pause PEER… | resume      suspend peers; let them continue
   cut PEER…                 with links: cut peers off, or split the network
-  link [PEER…] FLAGS        with links: change latency, bandwidth or loss
+  link [PEER…] FLAGS        with links: set latency, jitter, bandwidth or loss
   heal [PEER…]              undo cut and link
   report                    how each block spread; whether the ledgers agree
   check [FILE] [--acknowledged]

@@ -115,14 +115,12 @@ func runChecks(cmd *cobra.Command, s *settings, home string) check.Lines {
 		return check.Unusable(home, err)
 	}
 
-	if link, _ := emulation.Find(home, genesis.PeerID(cfg.Key.Public()), cfg.Listen); link != nil { // peer start reports errors
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: the check cannot pass emulated links, so its visits fail: peer testnet status shows the links")
-	}
+	link, _ := emulation.Find(home, genesis.PeerID(cfg.Key.Public()), cfg.Listen) // peer start reports errors
 	if cli.Terminal(os.Stderr) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "checking, which takes up to 30 s if peers do not answer")
 	}
 	redirectStandardLog(slog.New(slog.DiscardHandler))
-	return check.Run(cmd.Context(), check.Peer{Config: cfg, AppAddress: s.App})
+	return check.Run(cmd.Context(), check.Peer{Config: cfg, AppAddress: s.App, HasEmulatedLink: link != nil})
 }
 
 // table prints each remedy once, with a number by which later lines refer to it.

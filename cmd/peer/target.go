@@ -79,6 +79,9 @@ func (t *target) dial() (*api.Client, error) {
 	if running, err := p.Process.Running(); err == nil && !running {
 		return nil, cli.Unreachable(t.downError(n, p))
 	}
+	if p.Process.Paused() {
+		return nil, cli.Unreachable(fmt.Errorf("%s is paused: resume it with peer testnet resume %d --dir %s", p.Name(), i, cli.ShellQuoted(*t.dir)))
+	}
 	*t.addr = p.API
 	return t.credentials.dial(p.API)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -31,7 +30,8 @@ func testnetCommand() *cobra.Command {
   peer testnet check --acknowledged
   peer testnet down`,
 		testnetUp(), testnetStatus(), testnetSubmit(), testnetLoad(), testnetWatch(), testnetLogs(),
-		testnetKill(), testnetStart(), testnetCut(), testnetLink(), testnetHeal(),
+		testnetAdd(), testnetKill(), testnetStop(), testnetStart(), testnetPause(), testnetResume(),
+		testnetCut(), testnetLink(), testnetHeal(),
 		testnetReport(), testnetCheck(), testnetDown(),
 		labCommand("run", "run", "--world", "processes"))
 	cmd.Long = `Run networks of peer processes on the loopback interface. The peers are numbered from 0,
@@ -105,8 +105,11 @@ func withNetwork(dir *string, run func(*cobra.Command, []string, *network) error
 	}
 }
 
-// startHint returns the command that starts the testnet, for error messages.
+// startHint returns the command that starts the testnet, or resumes it, for error messages.
 func (n *network) startHint() string {
+	if len(n.Paused()) > 0 {
+		return "resume it with peer testnet resume --dir " + cli.ShellQuoted(n.dir)
+	}
 	return "start it with peer testnet up --dir " + cli.ShellQuoted(n.dir)
 }
 
@@ -126,9 +129,10 @@ directory already has. The command exits when every peer is ready and connected 
 other peer. If a peer fails, the command prints the end of the peer's log, and stops all
 peers. Settings given as flags are written into the config.toml of every peer of a new
 testnet. An existing one keeps its chain, and accepts new values of --mode, --fanout,
---pull-every, --catchup and the links.
+--pull-every, --catchup, --log-level, --log-gossip and the links. They remain until you
+change them again, as with --log-gossip=false.
 
-With --latency, --bandwidth, --loss or --queue the peers send through emulated links, which
+With --latency, --jitter, --bandwidth, --loss or --queue the peers send through emulated links, which
 peer testnet cut, link and heal can change. Such peers use only QUIC, and reach only each
 other. Their APIs and applications are not delayed.
 
@@ -142,6 +146,7 @@ For the chain's own services, {gateway} stands for the HOST:PORT of the peer's A
 
 const testnetUpExamples = `  peer testnet up -n 7
   peer testnet up --latency 50ms --bandwidth 20mbit --loss 1%
+  peer testnet down && peer testnet up --log-gossip
   peer testnet up --orderers 4
   peer testnet up --orderers 4 --ordering raft
   peer testnet up --base-port 9800 && peer status --api 127.0.0.1:9802
@@ -165,7 +170,7 @@ func testnetUp() *cobra.Command {
 	orderingFlag(cmd.Flags(), &cfg.Ordering)
 	cmd.Flags().Var(cli.Count(&cfg.Writers, 0, genesis.MaxWriters), "writers", "number of writers of a new testnet, which include the keys of submit and load; 0: every key may write")
 	cmd.Flags().StringVar(&cfg.App, "app", "", "shell command that runs one peer's ABCI application, with {address} and {dir}")
-	fresh := cmd.Flags().Bool("fresh", false, "first delete the testnet that the directory already has")
+	fresh := cmd.Flags().Bool("fresh", false, "first stop and delete the testnet that the directory already has")
 	cmd.Flags().DurationVar(&cfg.Patience, "timeout", time.Minute, "how long the peers may take to be ready")
 	cmd.Flags().BoolVar(&cfg.Secure, "secure", false, "give the peers of a new testnet TLS, and a token for each scope")
 	cmd.Flags().Var(cli.Count(&cfg.BasePort, 0, 1<<16-1), "base-port", "first port P of a new testnet: the API of peer I has port P+2I, and its connections to other peers have port P+2I+1; 0: any free ports")
@@ -176,8 +181,7 @@ func testnetUp() *cobra.Command {
 	var ofApp appDefinition
 	ofApp.addFlags(cmd.Flags())
 	s := defaultSettings()
-	// The testnet itself sets the excluded settings.
-	s.addFlags(cmd.Flags(), "listen", "advertise", "bootstrap", "api", "api_public", "api_hosts", "api_tls_cert", "api_tls_key", "api_tokens", "log_format", "app")
+	s.addFlags(cmd.Flags(), settingsOfTheTestnet...)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		binary, err := os.Executable()
 		if err != nil {
@@ -202,7 +206,7 @@ func testnetUp() *cobra.Command {
 		}
 		delete(cfg.Settings, "app") // this command's --app is not the setting
 		if *fresh {
-			if err := local.Remove(*dir); err != nil {
+			if err := discardTestnet(*dir); err != nil {
 				return testnetError(err)
 			}
 		}
@@ -210,6 +214,23 @@ func testnetUp() *cobra.Command {
 		return up(cmd, cfg, &ofApp, out)
 	}
 	return cmd
+}
+
+// settingsOfTheTestnet are the settings that a testnet itself chooses for each peer.
+var settingsOfTheTestnet = []string{
+	"listen", "advertise", "bootstrap", "api", "api_public", "api_hosts", "api_tls_cert", "api_tls_key", "api_tokens", "log_format", "app",
+}
+
+// stopTimeout is how long peers may take to stop before they are killed, unless a flag says otherwise.
+const stopTimeout = 10 * time.Second
+
+// discardTestnet stops and deletes the testnet in a directory, if there is one.
+func discardTestnet(dir string) error {
+	_, err := local.Down(dir, stopTimeout)
+	if err != nil && !errors.Is(err, local.ErrNone) {
+		return err
+	}
+	return local.Remove(dir)
 }
 
 // checkAppFlags checks the values of --app and --gateway.
@@ -251,7 +272,7 @@ func up(cmd *cobra.Command, cfg local.Config, ofApp *appDefinition, out *cli.Out
 	n, err := local.Up(cmd.Context(), cfg)
 	bar.End()
 	if err != nil {
-		return testnetError(err)
+		return startError(cfg.Dir, err)
 	}
 	ofApp.warnOfTestnet(cmd.ErrOrStderr(), n)
 	links, err := readLinks(emulation.Dir(cfg.Dir))
@@ -291,119 +312,17 @@ func up(cmd *cobra.Command, cfg local.Config, ofApp *appDefinition, out *cli.Out
 	})
 }
 
-func testnetKill() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "kill PEER",
-		Short:   "Kill a peer with SIGKILL, as in a crash",
-		Long:    "Kill a peer with SIGKILL, as in a crash. PEER is a number, a name such as peer-3, or\nthe word leader for the orderer that makes the blocks.",
-		Example: "  peer testnet kill 3\n  peer testnet kill leader\n  peer testnet kill 3 --app",
-		Args:    cobra.ExactArgs(1),
-	}
-	dir := dirFlag(cmd)
-	app := cmd.Flags().Bool("app", false, "kill the peer's application instead")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		i, err := findTestnetPeer(cmd.Context(), *dir, args[0])
-		if err != nil {
-			return err
-		}
-		kill, what := local.Kill, "peer"
-		if *app {
-			kill, what = local.KillApp, "the application of peer"
-		}
-		if err := kill(*dir, i); err != nil {
-			return testnetError(err)
-		}
-		fmt.Fprintf(cmd.OutOrStdout(), "%s %d is killed\n", what, i)
-		return nil
-	}
-	return cmd
-}
-
-func testnetStart() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "start PEER",
-		Short:   "Start a peer that is down, or its application",
-		Example: "  peer testnet start 0",
-		Args:    cobra.ExactArgs(1),
-	}
-	dir := dirFlag(cmd)
-	resetLock := cmd.Flags().Bool("reset-lock", false, "for an orderer whose home is an old copy: see the same flag of peer start")
-	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long the peer may take to be ready")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		i, err := findTestnetPeer(cmd.Context(), *dir, args[0])
-		if err != nil {
-			return err
-		}
-		var flags []string
-		if *resetLock {
-			flags = append(flags, "--reset-lock")
-		}
-		if err := local.Start(cmd.Context(), *dir, i, *timeout, flags...); err != nil {
-			return testnetError(err)
-		}
-
-		state := "is ready"
-		if emulation.Dir(*dir).IsPartitioned() {
-			state = "runs, and the testnet is still partitioned"
-		}
-		fmt.Fprintf(cmd.OutOrStdout(), "peer %d %s\n", i, state)
-		return nil
-	}
-	return cmd
-}
-
-// findTestnetPeer is network.peer for the testnet in a directory.
-func findTestnetPeer(ctx context.Context, dir, arg string) (int, error) {
-	if _, isNumbered := peerNumber(arg); !isNumbered && arg != leaderName {
-		return 0, malformedPeer(arg) // wrong usage is reported even without a testnet
-	}
-
-	n, err := openNetwork(dir)
-	if err != nil {
-		return 0, err
-	}
-	defer n.close()
-	return n.peer(ctx, arg)
-}
-
-// peer returns the number of the peer that an argument names: 3, peer-3 or leader. All commands of a testnet name peers in this way.
-func (n *network) peer(ctx context.Context, arg string) (int, error) {
-	if arg == leaderName {
-		return n.leader(ctx)
-	}
-
-	i, isNumbered := peerNumber(arg)
-	if !isNumbered {
-		return 0, malformedPeer(arg)
-	}
-	_, err := n.Peer(i)
-	return i, testnetError(err)
-}
-
-func malformedPeer(arg string) error {
-	return cli.Usagef("peer %q: want the number of a peer, from 0, a name such as peer-0, or leader", arg)
-}
-
-// leaderName names the orderer that makes the blocks.
-const leaderName = "leader"
-
-// peerNumber returns the number in an argument such as 3 or peer-3.
-func peerNumber(arg string) (int, bool) {
-	i, err := strconv.Atoi(strings.TrimPrefix(arg, "peer-"))
-	return i, err == nil
-}
-
 func testnetDown() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "down",
-		SuggestFor: []string{"stop", "remove", "delete"},
+		SuggestFor: []string{"remove", "delete"},
 		Short:      "Stop all peers of a testnet and their applications; ledgers and logs remain",
 		Example: `  peer testnet down
   peer testnet down --remove      also deletes ledgers and logs`,
 		Args: cobra.NoArgs,
 	}
 	dir := dirFlag(cmd)
-	timeout := cmd.Flags().Duration("timeout", 10*time.Second, "how long the peers may take to stop before they are killed")
+	timeout := cmd.Flags().Duration("timeout", stopTimeout, "how long the peers may take to stop before they are killed")
 	remove := cmd.Flags().Bool("remove", false, "also delete the testnet, with its ledgers and logs")
 	out := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -24,16 +24,18 @@ const (
 
 // linkFlags has a change of a link for each flag that was given.
 type linkFlags struct {
-	changes []func(*link.Link)
-	given   []string // describes each change
+	changes  []func(*link.Link)
+	given    []string // describes each change
+	hasQueue bool
 }
 
 func addLinkFlags(flags *pflag.FlagSet) *linkFlags {
 	f := new(linkFlags)
 	flags.Func("latency", "emulated links: one-way `duration` between two peers, such as 50ms", f.setLatency)
+	flags.Func("jitter", "emulated links: longest random `duration` that is added to a packet's latency, such as 10ms", f.setJitter)
 	flags.Func("bandwidth", "emulated links: `rate` of each peer, such as 20mbit, or 20mbit,100mbit for upload and download", f.setBandwidth)
 	flags.Func("loss", "emulated links: `share` of the packets to a peer that are lost, such as 0.01 or 1%", f.setLoss)
-	flags.Func("queue", "emulated links: longest `duration` that a packet waits for a busy link; at first "+link.DefaultQueue.String(), f.setQueue)
+	flags.Func("queue", "emulated links: longest `duration` that a packet waits for a busy link; at first "+link.DefaultQueue.String()+", or more on narrow links", f.setQueue)
 	return f
 }
 
@@ -51,11 +53,21 @@ func (f *linkFlags) setLatency(text string) error {
 	return nil
 }
 
+func (f *linkFlags) setJitter(text string) error {
+	jitter, err := parseLinkDelay(text, 0)
+	if err != nil {
+		return err
+	}
+	f.add("jitter "+jitter.String(), func(l *link.Link) { l.Jitter = jitter })
+	return nil
+}
+
 func (f *linkFlags) setQueue(text string) error {
 	queue, err := parseLinkDelay(text, time.Millisecond)
 	if err != nil {
 		return err
 	}
+	f.hasQueue = true
 	f.add("queue "+queue.String(), func(l *link.Link) { l.Queue = queue })
 	return nil
 }
@@ -105,11 +117,26 @@ func parseLinkRate(text string) (int64, error) {
 
 // apply changes the links of some peers.
 func (f *linkFlags) apply(t *emulation.Table, peers []int) {
-	for _, change := range f.changes {
-		for _, i := range peers {
-			change(&t.Peers[i].Link)
-		}
+	for _, i := range peers {
+		t.SetLink(i, f.changed(t.Peers[i].Link))
 	}
+}
+
+// changed returns a link with the flags' values. A queue that has its default follows the bandwidth.
+func (f *linkFlags) changed(l link.Link) link.Link {
+	hasDefaultQueue := !f.hasQueue && l.Queue == defaultQueue(l)
+	for _, change := range f.changes {
+		change(&l)
+	}
+	if hasDefaultQueue {
+		l.Queue = defaultQueue(l)
+	}
+	return l
+}
+
+// defaultQueue returns a queue that holds a few full packets, also on a narrow link. Otherwise handshakes lose most of theirs.
+func defaultQueue(l link.Link) time.Duration {
+	return min(max(link.DefaultQueue, l.BurstTime().Round(time.Millisecond)), maxLinkDelay)
 }
 
 // prepare gives a stopped testnet the links of the flags, if any was given. Healing returns to these links.
@@ -123,9 +150,7 @@ func (f *linkFlags) prepare(ctx context.Context, dir emulation.Dir, n *local.Net
 	}
 
 	_, err := dir.Change(ctx, func(t *emulation.Table) {
-		for _, change := range f.changes {
-			change(&t.Usual)
-		}
+		t.Usual = f.changed(t.Usual)
 		f.apply(t, n.All())
 	})
 	return err

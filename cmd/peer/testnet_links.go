@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -35,7 +36,7 @@ others. Each further cut makes another side. The peers' APIs remain reachable.` 
 	}
 	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
 	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, args []string, n *network) error {
-		peers, err := n.peersOrAll(cmd.Context(), args)
+		peers, err := n.peersForFault(cmd.Context(), args)
 		if err != nil {
 			return err
 		}
@@ -51,7 +52,7 @@ others. Each further cut makes another side. The peers' APIs remain reachable.` 
 func testnetLink() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "link [PEER…]",
-		Short: "Change the latency, bandwidth or loss of peers' links",
+		Short: "Change the latency, jitter, bandwidth or loss of peers' links",
 		Long: `Change the links of the named peers, or of all peers, until peer testnet heal. Values
 without a flag remain. Between peers with different latencies, the mean applies.` + linkCommandHelp,
 		Example: "  peer testnet link 3 --bandwidth 1mbit\n  peer testnet link --loss 5%",
@@ -60,9 +61,9 @@ without a flag remain. Between peers with different latencies, the mean applies.
 	flags := addLinkFlags(cmd.Flags())
 	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, args []string, n *network) error {
 		if len(flags.changes) == 0 {
-			return cli.Usagef("nothing to change: want --latency, --bandwidth, --loss or --queue; peer testnet status shows the links")
+			return cli.Usagef("nothing to change: want --latency, --jitter, --bandwidth, --loss or --queue; peer testnet status shows the links")
 		}
-		peers, err := n.peersOrAll(cmd.Context(), args)
+		peers, err := n.peersForFault(cmd.Context(), args)
 		if err != nil {
 			return err
 		}
@@ -77,41 +78,49 @@ func testnetHeal() *cobra.Command {
 		Use:   "heal [PEER…]",
 		Short: "Undo cuts and changes of links",
 		Long: `Undo peer testnet cut and peer testnet link for the named peers, or for all peers. After a
-long cut the peers need some seconds to connect again.` + linkCommandHelp,
-		Example: "  peer testnet heal\n  peer testnet heal peer-3",
+long cut the peers need some seconds to connect again. After cut leader or link leader, the
+word leader names the peer that led then.` + linkCommandHelp,
+		Example: "  peer testnet heal\n  peer testnet heal peer-3\n  peer testnet heal leader",
 	}
 	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
 	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, args []string, n *network) error {
-		peers, err := n.peersOrAll(cmd.Context(), args)
+		peers, err := n.peersToHeal(cmd, args)
 		if err != nil {
 			return err
 		}
 		action := actionlog.Action{Kind: actionlog.Heal, Peers: peers}
 		return n.changeLinks(cmd, out, action, func(t *emulation.Table) {
 			for _, i := range peers {
-				t.Peers[i].Link = t.Usual
+				t.SetLink(i, t.Usual)
 			}
 		})
 	})
 	return cmd
 }
 
-// peersOrAll returns the numbers of the peers that arguments name, each once. No arguments name all peers.
-func (n *network) peersOrAll(ctx context.Context, args []string) ([]int, error) {
-	if len(args) == 0 {
-		return n.All(), nil
+// peersToHeal returns the peers that the arguments of heal name, or without arguments all. It omits those whose links are sound, and
+// objects if that leaves none although others have faults.
+func (n *network) peersToHeal(cmd *cobra.Command, args []string) ([]int, error) {
+	t, err := emulation.Dir(n.dir).Read()
+	hasLinks := err == nil // otherwise changeLinks has the advice
+	isSound := func(i int) bool { return !hasLinks || t.Peers[i].Link == t.Usual }
+
+	named, err := n.peersForRepair(cmd.Context(), args, func(i int) bool { return !isSound(i) })
+	if err != nil {
+		return nil, err
+	}
+	peers := slices.DeleteFunc(slices.Clone(named), isSound)
+	faulty := slices.DeleteFunc(n.All(), isSound)
+	if len(peers) > 0 || len(faulty) == 0 {
+		return peers, nil
 	}
 
-	var peers []int
-	for _, arg := range args {
-		i, err := n.peer(ctx, arg)
-		if err != nil {
-			return nil, err
-		}
-		peers = append(peers, i)
+	objection := fmt.Errorf("nothing to heal at %s: name %s, or no peer to heal all", peersText(named), peersText(faulty))
+	if slices.Contains(args, leaderName) { // the user has probably meant an earlier leader
+		return nil, cli.Refused(objection)
 	}
-	slices.Sort(peers)
-	return slices.Compact(peers), nil
+	fmt.Fprintln(cmd.ErrOrStderr(), "warning:", objection)
+	return nil, nil
 }
 
 // changeLinks edits the links, records that as an action, and prints them when the peers follow.
@@ -121,7 +130,7 @@ func (n *network) changeLinks(cmd *cobra.Command, out *cli.Output, action action
 		edit(t)
 		action.Sides = t.Sides()
 		recordErr = actionlog.Record(n.dir, action)
-	})
+	}, n.Paused()...)
 	err = errors.Join(err, recordErr)
 	if errors.Is(err, emulation.ErrNoLinks) {
 		return cli.Refused(fmt.Errorf("%w: restart it with links, which keeps its chain: peer testnet down --dir %[2]s && peer testnet up --dir %[2]s --latency 50ms",
@@ -183,15 +192,29 @@ func readLinks(dir emulation.Dir) (*linksView, error) {
 		return nil, err
 	}
 
+	resumed := recentlyResumed(string(dir))
 	var recent emulation.Counts
 	for i := range t.Peers {
-		if state, isRunning := dir.State(i); isRunning {
+		state, isRunning := dir.State(i)
+		if isRunning && !slices.Contains(resumed, i) {
 			recent.Add(state.Recent)
 		}
 	}
 	v := newLinksView(t)
 	v.Warning = recent.Warning()
 	return v, nil
+}
+
+// recentlyResumed returns the peers whose recent packets were late because of a pause, and not because of the machine.
+func recentlyResumed(dir string) (peers []int) {
+	const period = 15 * time.Second   // longer than that of emulation.State.Recent
+	actions, _ := actionlog.Read(dir) // at worst, a warning is needless
+	for _, a := range actions {
+		if a.Kind == actionlog.Resume && time.Since(a.Time) < period {
+			peers = append(peers, a.Peers...)
+		}
+	}
+	return peers
 }
 
 // print prints the links, if there are any. Peers with equal links share a line.
@@ -225,6 +248,9 @@ func (v *linksView) print(w io.Writer) {
 // linkText describes a link with the words and units of its flags.
 func linkText(l link.Link) string {
 	text := "latency " + l.Latency.String()
+	if l.Jitter > 0 {
+		text += ", jitter " + l.Jitter.String()
+	}
 	if l.Up > 0 {
 		bandwidth := amount.Rates.Format(l.Up)
 		if l.Down != l.Up {

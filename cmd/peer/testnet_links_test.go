@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/api/apipb"
 	"grapevine/cmd/internal/cli"
@@ -44,6 +45,28 @@ func TestImpossibleLinksAreRefusedWithTheirRange(t *testing.T) {
 	}
 }
 
+func TestOnlyTheDefaultQueueFollowsTheBandwidth(t *testing.T) {
+	for commands, want := range map[string]string{
+		"--bandwidth 50kbit":                     "1.6s",
+		"--bandwidth 1gbit,1kbit":                "10s",
+		"--bandwidth 50kbit; --bandwidth 20mbit": "100ms",
+		"--queue 100ms --bandwidth 50kbit":       "100ms",
+		"--queue 10ms; --bandwidth 50kbit":       "10ms",
+	} {
+		table := testkit.Must(linksAfter(t, strings.Split(commands, ";")...).Read())
+		if table.Usual.Queue.String() != want || table.Peers[0].Link != table.Usual {
+			t.Errorf("%s: got %+v, want a queue of %s", commands, table, want)
+		}
+	}
+}
+
+func TestJitterIsStoredWherePeersReadIt(t *testing.T) {
+	table := testkit.Must(linksAfter(t, "--jitter 7ms", "--loss 1%").Read())
+	if got := table.Peers[1].Jitter; got != 7*time.Millisecond {
+		t.Errorf("the jitter is %v, want 7ms", got)
+	}
+}
+
 func TestLinksAndTheChainSurviveRestarts(t *testing.T) {
 	testkit.Slow(t)
 	timeout := " --timeout=" + hang.String()
@@ -66,6 +89,11 @@ func TestLinksAndTheChainSurviveRestarts(t *testing.T) {
 	const partition = "partition: peers 0, 1 | peer 2\n"
 	n.prints(t, "link leader --bandwidth 5Mbit/s,9mbit --queue 10ms --loss 1%", narrow)
 	n.prints(t, "cut peer-2", partition)
+
+	n.do(t, "heal", "1").Want(t, cli.ExitOK, "nothing to heal at peer 1: name peers 0, 2")
+	if out := peer(t, "check", "--dir", n.dir, "--peer", "1").Out; !strings.Contains(out, "no probe passes") {
+		t.Errorf("peer check probes through emulated links:\n%s", out)
+	}
 
 	n.prints(t, "kill peer-2")
 	n.prints(t, "start peer-2"+timeout, "still partitioned")

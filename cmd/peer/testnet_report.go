@@ -28,7 +28,7 @@ exit code is 6 if the ledgers have forked, or if a peer is still behind after --
 A latency is the time from a block's creation to its acceptance by a peer other than the
 orderer. With --last the table, its totals and the JSON have only the last blocks. The
 command warns if the logs lack blocks. It does not compare the ledgers of peers that are
-down, so of a stopped testnet it reads only the logs. If all peers have ended without
+down or paused, so of a stopped testnet it reads only the logs. If all peers have ended without
 peer testnet down, it prints the same, and the exit code is 4.
 
 In JSON, asked is the number of compared peers, and down lists the others. If agree is
@@ -89,7 +89,7 @@ func testnetReport() *cobra.Command {
 		if r.Asked == 0 {
 			return n.checkTakenDown()
 		}
-		return reportProblems(finding, *timeout)
+		return n.withFaultHints(reportProblems(finding, *timeout))
 	})
 	return cmd
 }
@@ -120,9 +120,13 @@ func (n *network) compareLedgers(ctx context.Context, timeout time.Duration) (re
 	return r, finding, nil
 }
 
-// checkTakenDown returns an error if the peers, of which none runs, have crashed or were killed. Only peer testnet down clears the
+// checkTakenDown returns an error if the peers, of which none runs, are paused, have crashed or were killed. Only down and stop clear the
 // records of their processes.
 func (n *network) checkTakenDown() error {
+	if len(n.Paused()) > 0 {
+		return cli.Unreachable(fmt.Errorf("%w: %s", errTestnetStopped, n.startHint()))
+	}
+
 	hasCrashed := func(p local.Peer) bool { return p.Process != local.Process{} }
 	if !slices.ContainsFunc(n.Peers, hasCrashed) {
 		return nil
@@ -156,8 +160,8 @@ func reportProblems(f ledgers.Finding, timeout time.Duration) error {
 
 var errTestnetStopped = errors.New("no peer of the testnet runs")
 
-// runningPeers returns the peers whose processes run, and the numbers of the peers that are down. If all are down, it also returns
-// errTestnetStopped. Otherwise it prints a message for each peer that is down.
+// runningPeers returns the peers whose processes run, and the numbers of the peers that are down or paused. If none runs, it also returns
+// errTestnetStopped. Otherwise it prints a message for each of the others.
 func (n *network) runningPeers() (up []ledgers.Peer, down []int, err error) {
 	down = []int{}
 	for i, p := range n.trafficPeers() {
@@ -165,7 +169,7 @@ func (n *network) runningPeers() (up []ledgers.Peer, down []int, err error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if running {
+		if running && !n.isPaused(i) {
 			up = append(up, p)
 		} else {
 			down = append(down, i)
@@ -176,7 +180,11 @@ func (n *network) runningPeers() (up []ledgers.Peer, down []int, err error) {
 	}
 
 	for _, i := range down {
-		fmt.Fprintf(os.Stderr, "%s is down, and is ignored\n", n.Peers[i].Name())
+		state := "down"
+		if n.isPaused(i) {
+			state = "paused"
+		}
+		fmt.Fprintf(os.Stderr, "%s is %s, and is ignored\n", n.Peers[i].Name(), state)
 	}
 	return up, down, nil
 }
@@ -305,7 +313,7 @@ a check fails, or if no peer has the blocks that the check needs.`,
 			return err
 		}
 		if len(down) > 0 {
-			return cli.Unreachable(fmt.Errorf("every ledger is checked, so every peer must run: start peer %[1]d with peer testnet start %[1]d --dir %[2]s", down[0], cli.ShellQuoted(*dir)))
+			return cli.Unreachable(fmt.Errorf("every ledger is checked, so every peer must run: %s", n.returnHint(down[0])))
 		}
 		if err := n.awaitIdle(cmd.Context(), up, *timeout); err != nil {
 			return err

@@ -28,7 +28,7 @@ type peerStatus struct {
 	PeerID     string `json:"peer_id"`
 	API        string `json:"api"`
 	PID        int    `json:"pid"`
-	State      string `json:"state"` // ready, not ready, silent or down
+	State      string `json:"state"` // ready, not ready, silent, paused or down
 	Reason     string `json:"reason"`
 	Height     uint64 `json:"height"`
 	TipID      string `json:"tip_id"`
@@ -45,7 +45,7 @@ type peerStatus struct {
 
 func (s peerStatus) isRunningOrderer() bool {
 	isOrderer := s.Role == "orderer" || s.Role == "leader"
-	return isOrderer && s.State != "down" && s.State != "silent"
+	return isOrderer && s.State != "down" && s.State != "silent" && s.State != "paused"
 }
 
 // testnetOverview is the output of peer testnet status.
@@ -81,7 +81,7 @@ func testnetStatus() *cobra.Command {
 			err := report.WriteAligned(w, cli.Width(os.Stdout), peerColumns, all.Peers)
 			all.printLinks(w)
 			all.printOrdering(w)
-			printReasons(w, all.Peers)
+			n.printAdvice(w, all.Peers)
 			n.printStoppedApps(w, all.Peers)
 			return err
 		})
@@ -260,7 +260,7 @@ func (all testnetOverview) orderersHint(dir string) string {
 	for _, s := range all.Peers {
 		switch {
 		case s.Role == "":
-		case s.State == "down":
+		case s.State == "down" || s.State == "paused":
 			stopped = s.Peer
 		default:
 			running++
@@ -269,11 +269,16 @@ func (all testnetOverview) orderersHint(dir string) string {
 	if stopped < 0 || running >= int(all.Threshold) {
 		return ""
 	}
-	start := fmt.Sprintf("peer testnet start %d --dir %s", stopped, cli.ShellQuoted(dir))
-	if all.Orderers == 1 {
-		return fmt.Sprintf("peer %d is the orderer, and no transaction is committed until it runs again: start it with %s", stopped, start)
+
+	verb := "start"
+	if all.Peers[stopped].State == "paused" {
+		verb = "resume"
 	}
-	return fmt.Sprintf("%d of %d orderers run, and the quorum is %d: no transaction is committed until you start another, as with %s", running, all.Orderers, all.Threshold, start)
+	command := fmt.Sprintf("peer testnet %s %d --dir %s", verb, stopped, cli.ShellQuoted(dir))
+	if all.Orderers == 1 {
+		return fmt.Sprintf("peer %d is the orderer, and no transaction is committed until it runs again: %s it with %s", stopped, verb, command)
+	}
+	return fmt.Sprintf("%d of %d orderers run, and the quorum is %d: no transaction is committed until you %s another, as with %s", running, all.Orderers, all.Threshold, verb, command)
 }
 
 // stateAndRole returns the cell of the column STATE.
@@ -299,7 +304,7 @@ var peerColumns = []report.Column[peerStatus]{
 
 // ifAnswering returns a cell that has a dash if the peer did not answer.
 func ifAnswering(cell func(peerStatus) string) func(peerStatus) string {
-	return dashIn(cell, "down", "silent")
+	return dashIn(cell, "down", "silent", "paused")
 }
 
 // ifRunning returns a cell that has a dash if the peer's process does not run.
@@ -334,6 +339,11 @@ func (n *network) status(ctx context.Context, i int) (peerStatus, *apipb.GetStat
 		return s, nil, err
 	}
 	s.PID, s.Memory = p.Process.PID, p.Process.Memory()
+	if p.Process.Paused() {
+		s.State = "paused"
+		return s, nil, nil
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	got, err := n.clients[i].Status(ctx)

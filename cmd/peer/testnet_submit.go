@@ -223,7 +223,7 @@ func (s *lineSubmission) sign(ctx context.Context, lines []traffic.Line) error {
 
 // submit submits the transactions, and returns those that were refused.
 func (s *lineSubmission) submit(ctx context.Context) (failed map[block.ID]bool, err error) {
-	peers := slices.DeleteFunc(s.network.trafficPeers(), s.isCutOff) // those that are down may restart
+	peers := slices.DeleteFunc(s.network.unpausedPeers(), s.isCutOff) // those that are down may restart
 	sender, closeLog, err := loggingSender(peers, s.timeout, s.network.AcknowledgedPath())
 	if err != nil {
 		return nil, err
@@ -335,7 +335,7 @@ func (s *lineSubmission) verdict() error {
 	case len(failures) > 0:
 		return cli.Refused(errors.Join(fmt.Errorf("of %d lines %s%s", s.res.Lines, strings.Join(failures, ", and "), s.rejects.Describe(s.rejected)), s.rejects.InDoubt(s.inDoubt)))
 	case s.res.Missing > 0:
-		return cli.CheckFailed(errors.Join(fmt.Errorf("%d of %d lines are in no block yet, and in no pool of a running peer: start the peers that are down, since they may have these lines", s.res.Missing, s.res.Lines), s.rejects.InDoubt(s.inDoubt)))
+		return cli.CheckFailed(errors.Join(fmt.Errorf("%d of %d lines are in no block yet, and in no pool of a running peer: start or resume the other peers, since they may have these lines", s.res.Missing, s.res.Lines), s.rejects.InDoubt(s.inDoubt)))
 	}
 	return nil
 }

@@ -177,7 +177,7 @@ func TestTestnet(t *testing.T) {
 	n.do(t, "up", "--fresh", "--ordering", "raft").Want(t, cli.ExitUsage, "with one orderer") // and deletes nothing
 	n.do(t, "up", "-n", "5").Want(t, cli.ExitRefused, "has 4 peers, not 5", "--fresh")
 	n.do(t, "up", "--base-port", "9800").Want(t, cli.ExitRefused, "--base-port", "--fresh")
-	n.do(t, "up", "--log-level", "debug").Want(t, cli.ExitRefused, "--log-level=debug", "config.toml", "--fresh")
+	n.do(t, "up", "--seed", "7").Want(t, cli.ExitRefused, "--seed=7", "config.toml", "--fresh")
 	n.do(t, "up").Want(t, cli.ExitOK)
 	n.do(t, "check", "--acknowledged").Want(t, cli.ExitOK)
 	n.do(t, "down", "--remove").Want(t, cli.ExitOK)

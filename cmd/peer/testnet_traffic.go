@@ -20,7 +20,7 @@ import (
 
 // anyStatus returns the status of the first peer that answers.
 func (n *network) anyStatus(ctx context.Context) (*apipb.GetStatusResponse, error) {
-	s := traffic.Sender{Peers: n.trafficPeers()}
+	s := traffic.Sender{Peers: n.unpausedPeers()}
 	status, err := s.Status(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("no peer of the testnet answers: %s: %w", n.startHint(), err)
@@ -37,9 +37,26 @@ func (n *network) trafficPeers() []traffic.Peer {
 	return peers
 }
 
+// unpausedPeers returns the trafficPeers that are not paused, since a request to a paused one hangs. If all are paused, it returns all.
+func (n *network) unpausedPeers() (peers []traffic.Peer) {
+	for i, p := range n.trafficPeers() {
+		if !n.isPaused(i) {
+			peers = append(peers, p)
+		}
+	}
+	if len(peers) == 0 {
+		return n.trafficPeers()
+	}
+	return peers
+}
+
 // awaitIdle waits until the peers' pools are empty and all peers are at the same height.
 func (n *network) awaitIdle(ctx context.Context, peers []ledgers.Peer, timeout time.Duration) error {
-	return awaitIdle(ctx, n.progress("waiting for blocks"), peers, timeout)
+	err := awaitIdle(ctx, n.progress("waiting for blocks"), peers, timeout)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return n.withFaultHints(fmt.Errorf("%w: see peer testnet status --dir %s, or raise --timeout", err, cli.ShellQuoted(n.dir)))
+	}
+	return err
 }
 
 func testnetLoad() *cobra.Command {
@@ -70,7 +87,7 @@ time from the peers.`,
 		if flags.load.Keys, err = n.WriterKeys(flags.load.Senders); err != nil {
 			return err
 		}
-		return flags.run(cmd, out, n.trafficPeers(), status, n.AcknowledgedPath())
+		return flags.run(cmd, out, n.unpausedPeers(), status, n.AcknowledgedPath())
 	})
 	return cmd
 }

@@ -30,6 +30,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/internal/client/apicall"
+	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"
 )
 
@@ -156,12 +157,32 @@ func Quiet(ctx context.Context, peers []Peer, patience time.Duration, progress f
 		}
 		progress(waiting)
 		if time.Now().After(deadline) {
-			return fmt.Errorf("after %v the peers are at heights %d to %d and a pool holds %d transactions: %w", patience, low, high, waiting, context.DeadlineExceeded)
+			return notQuiet{patience: patience, low: low, high: high, waiting: waiting}
 		}
 		if err := apicall.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
+}
+
+// notQuiet is the time-out of Quiet, with the peers' last state.
+type notQuiet struct {
+	patience  time.Duration
+	low, high uint64
+	waiting   uint32
+}
+
+func (e notQuiet) Unwrap() error { return context.DeadlineExceeded }
+
+func (e notQuiet) Error() string {
+	text := fmt.Sprintf("after %v the peers are at heights %d to %d", e.patience, e.low, e.high)
+	if e.low == e.high {
+		text = fmt.Sprintf("after %v the chain is at height %d", e.patience, e.high)
+	}
+	if e.waiting > 0 {
+		text += ", and a pool still holds " + report.Count(int(e.waiting), "transaction")
+	}
+	return text
 }
 
 // Statuses returns the status of every peer.

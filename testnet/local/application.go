@@ -173,14 +173,14 @@ func (a *App) awaitOrKill(patience time.Duration) error {
 	return errors.Join(err, a.kill())
 }
 
-// stopApps sends SIGTERM to all applications, and SIGKILL to those that still run when patience ends.
-func (n *Network) stopApps(patience time.Duration) error {
+// stopApps sends SIGTERM to the applications of peers, and SIGKILL to those that still run when patience ends.
+func (n *Network) stopApps(peers []int, patience time.Duration) error {
 	deadline := time.Now().Add(patience)
 	var errs []error
-	for i := range n.Peers {
+	for _, i := range peers {
 		errs = append(errs, n.Peers[i].App.signal(syscall.SIGTERM))
 	}
-	for i := range n.Peers {
+	for _, i := range peers {
 		errs = append(errs, n.Peers[i].App.awaitOrKill(time.Until(deadline)))
 	}
 	return errors.Join(errs...)

@@ -46,16 +46,7 @@ func create(cfg Config) (_ *Network, err error) {
 	n := &Network{Version: stateVersion, Binary: cfg.Binary, Writers: cfg.Writers, Secure: cfg.Secure, dir: cfg.Dir, Peers: make([]Peer, cfg.Peers)}
 	for i := range keys {
 		keys[i] = sig.Generate()
-		n.Peers[i] = Peer{
-			Index: i,
-			ID:    genesis.PeerID(keys[i].Public()),
-			Home:  filepath.Join(cfg.Dir, homeName(i)),
-			API:   apiAddr(ports[2*i]),
-			Listen: []string{
-				fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1", ports[2*i+1]),
-				fmt.Sprintf("/ip4/127.0.0.1/tcp/%d", ports[2*i+1]),
-			},
-		}
+		n.Peers[i] = newPeer(cfg.Dir, i, genesis.PeerID(keys[i].Public()), ports[2*i:])
 	}
 	if cfg.App != "" {
 		for i, port := range ports[2*cfg.Peers:] {
@@ -90,11 +81,25 @@ func create(cfg Config) (_ *Network, err error) {
 		return nil, fmt.Errorf("making the testnet's genesis: %w", err)
 	}
 	n.ChainID, n.GenesisID = g.ChainID, g.ID()
-	n.Definition = cfg.withoutGossip().definition()
+	n.Definition = cfg.withoutChangeable().definition()
 	if err := n.makeHomes(cfg, g, keys, gateways); err != nil {
 		return nil, err
 	}
 	return n, n.save()
+}
+
+// newPeer returns peer i of the testnet in dir. Its API has the first of the ports, and its connections have the second.
+func newPeer(dir string, i int, id string, ports []int) Peer {
+	return Peer{
+		Index: i,
+		ID:    id,
+		Home:  filepath.Join(dir, homeName(i)),
+		API:   apiAddr(ports[0]),
+		Listen: []string{
+			fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1", ports[1]),
+			fmt.Sprintf("/ip4/127.0.0.1/tcp/%d", ports[1]),
+		},
+	}
 }
 
 // prepareDir checks that a directory has no homes, and deletes the actions and links of an earlier testnet, which would apply to none of

@@ -40,7 +40,7 @@ type Config struct {
 	// Writers is the length of a new network's list of writers: see Network.WriterKeys. Zero means that every key may write.
 	Writers int
 	// Settings are the settings of all peers: keys of config.toml, with values as on the
-	// command line. In an existing network only mode, fanout, pull_every and catchup can change.
+	// command line. In an existing network only mode, fanout, pull_every, catchup, log_level and log_gossip can change.
 	Settings map[string]string
 	// Secure gives the peers of a new network TLS and tokens: see Network.CertPath and Network.TokenPath.
 	Secure bool
@@ -123,10 +123,9 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return nil, fmt.Errorf("%s %w, %s: leave %s out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere, reason, flags)
 	}
 	n.Binary = cfg.Binary
-	fixed := cfg.withoutGossip()
-	isRepeated := n.Definition == fixed.definition() || n.Definition == cfg.definition() // earlier releases saved the latter
+	fixed := cfg.withoutChangeable()
 	switch {
-	case cfg.Peers != 0 && cfg.Peers != len(n.Peers):
+	case !slices.Contains([]int{0, len(n.Peers), len(n.Peers) - n.Added}, cfg.Peers):
 		return refuse(fmt.Sprintf("and it has %s, not %d", report.Count(len(n.Peers), "peer"), cfg.Peers), "-n")
 	case cfg.BasePort != 0 && n.Peers[0].API != apiAddr(cfg.BasePort):
 		return refuse("with ports of its own", "--base-port")
@@ -134,7 +133,7 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return refuse("without TLS and tokens", "--secure")
 	case cfg.App != "" && n.AppCommand == "":
 		return refuse("whose peers have no application", "--app")
-	case isRepeated: // as after a mistyped command of the application
+	case n.isDefinedBy(cfg): // as after a mistyped command of the application
 	case cfg.Orderers > 1 && cfg.Orderers != n.firstOrderers():
 		return refuse("whose orderers are part of its rules", "--orderers")
 	case cfg.Ordering != "":
@@ -151,13 +150,27 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return refuse("whose peers have their settings in their config.toml", strings.Join(asFlags(fixed.Settings), " "))
 	}
 
-	if err := n.setGossip(cfg.Settings); err != nil {
+	if err := n.changeSettings(cfg.Settings); err != nil {
 		return nil, err
 	}
 	if cfg.App == "" {
 		return n, nil
 	}
 	return n, n.setAppCommand(cfg.App)
+}
+
+// isDefinedBy reports whether the network was made with a configuration, apart from the settings that can change.
+func (n *Network) isDefinedBy(cfg Config) bool {
+	fixed := cfg.withoutChangeable()
+	if n.Definition == fixed.definition() || n.Definition == cfg.definition() { // releases before 0.7.0 saved the latter
+		return true
+	}
+
+	// The hash of release 0.7.0 includes the log's level.
+	return slices.ContainsFunc([]string{"debug", "info", "warn", "error"}, func(level string) bool {
+		fixed.Settings["log_level"] = level
+		return n.Definition == fixed.definition()
+	})
 }
 
 // definition returns a hash of what a configuration writes into the genesis and the settings.
@@ -188,6 +201,9 @@ func (n *Network) checkStopped() error {
 		return err
 	}
 	alternative := ""
+	if len(n.Paused()) > 0 {
+		alternative = ", or resume its paused peers with peer testnet resume --dir " + suggest.Quote(n.dir)
+	}
 	for i := range n.Peers {
 		if alternative == "" && !slices.Contains(running, i) {
 			alternative = fmt.Sprintf(", or start a peer that is down with peer testnet start %d --dir %s", i, suggest.Quote(n.dir))
@@ -224,88 +240,19 @@ func (n *Network) All() []int {
 	return indices
 }
 
+// Paused returns the indices of the paused peers.
+func (n *Network) Paused() []int {
+	return slices.DeleteFunc(n.All(), func(i int) bool { return !n.Peers[i].Process.Paused() })
+}
+
 // timedOut returns the cause of a context that ends after patience.
 func timedOut(patience time.Duration) error {
 	return fmt.Errorf("within %v: %w", patience, context.DeadlineExceeded)
 }
 
-// Start starts peer i of the network in dir, with additional flags for peer start. It also starts or restarts the
-// peer's application, or starts only that if the peer runs. It returns when the peer is ready, and has the blocks that it has missed.
-func Start(ctx context.Context, dir string, i int, patience time.Duration, flags ...string) error {
-	return change(dir, func(n *Network) error {
-		if _, err := n.Peer(i); err != nil {
-			return err
-		}
-		if err := n.errCopyRunning(); err != nil {
-			return err
-		}
-		running, err := n.Peers[i].Process.Running()
-		if err != nil {
-			return err
-		}
-		appRunning, err := n.Peers[i].App.Process.Running()
-		if err != nil {
-			return err
-		}
-		if running && (appRunning || n.AppCommand == "") {
-			return fmt.Errorf("%s is %w as process %d", n.Peers[i].Name(), ErrRunning, n.Peers[i].Process.PID)
-		}
-		if _, err := os.Stat(n.Binary); err != nil { // the program was moved or deleted: uses this executable, which is a peer program too
-			if n.Binary, err = os.Executable(); err != nil {
-				return fmt.Errorf("finding the peer program: %w", err)
-			}
-		}
-		kind := actionlog.Start
-		if running {
-			kind = actionlog.StartApp
-			n.Peers[i].awaitAppMissed(ctx)
-		}
-		if err := n.record(kind, i); err != nil {
-			return err
-		}
-		s, err := n.start(i, flags...)
-		if err != nil {
-			return err
-		}
-		if err := n.save(); err != nil {
-			return err
-		}
-		waiting, cancel := context.WithTimeoutCause(ctx, patience, timedOut(patience))
-		defer cancel()
-		s.minHeight = n.chainHeight(waiting, i) // a node calls itself ready when it is still a few blocks behind
-		err = s.await(waiting, 1)
-		if ctx.Err() != nil {
-			return fmt.Errorf("interrupted: %s is still starting; peer testnet status --dir %s shows its state", s.Peer.Name(), suggest.Quote(n.dir))
-		}
-		return err
-	})
-}
-
-// Kill ends peer i of the network in dir by SIGKILL, without a graceful stop. It returns when the
-// process is gone.
-func Kill(dir string, i int) error {
-	return change(dir, func(n *Network) error {
-		p, err := n.Peer(i)
-		if err != nil {
-			return err
-		}
-		running, err := p.Process.Running()
-		if err != nil {
-			return err
-		}
-		if !running {
-			return fmt.Errorf("%s %w: start it with peer testnet start %d --dir %s", p.Name(), ErrNotRunning, i, suggest.Quote(n.dir))
-		}
-		return n.kill(i)
-	})
-}
-
 // kill ends peers by SIGKILL, all at once, and returns when they are gone.
 func (n *Network) kill(peers ...int) error {
-	errs := []error{n.record(actionlog.Kill, peers...)}
-	for _, i := range peers {
-		errs = append(errs, n.Peers[i].Process.signal(syscall.SIGKILL))
-	}
+	errs := []error{n.record(actionlog.Kill, peers...), n.signal(peers, syscall.SIGKILL)}
 	for _, i := range peers {
 		p := &n.Peers[i]
 		if gone, err := p.Process.await(killPatience); err != nil || !gone {
@@ -343,32 +290,37 @@ type Stopped struct {
 func Down(dir string, patience time.Duration) ([]Stopped, error) {
 	var stopped []Stopped
 	err := change(dir, func(n *Network) (err error) {
-		stopped, err = n.stopAll(patience)
+		stopped, err = n.stop(n.All(), patience)
 		return err
 	})
 	return stopped, err
 }
 
-// stopAll stops all peers, as Down does. After an error with one peer it continues with the others.
-func (n *Network) stopAll(patience time.Duration) ([]Stopped, error) {
-	stopped := make([]Stopped, len(n.Peers))
-	deadline := time.Now().Add(patience)
-	affected, err := n.running()
-	errs := []error{err, n.record(actionlog.Stop, affected...)}
-	for i, p := range n.Peers {
-		stopped[i] = Stopped{i, "stopped"}
-		running, err := p.Process.Running()
-		if !running {
-			stopped[i].How = "not running"
+// stop stops peers, as Down does. After an error with one peer it continues with the others.
+func (n *Network) stop(peers []int, patience time.Duration) ([]Stopped, error) {
+	stopped := make([]Stopped, len(peers))
+	var running []int
+	var errs []error
+	for at, i := range peers {
+		stopped[at] = Stopped{i, "not running"}
+		isRunning, err := n.Peers[i].Process.Running()
+		errs = append(errs, err)
+		if isRunning {
+			stopped[at].How = "stopped"
+			running = append(running, i)
 		}
-		errs = append(errs, err, p.Process.signal(syscall.SIGTERM))
 	}
-	for i := range n.Peers {
+
+	// A paused peer handles SIGTERM only after SIGCONT.
+	errs = append(errs, n.record(actionlog.Stop, running...), n.signal(running, syscall.SIGTERM), n.signal(running, syscall.SIGCONT))
+
+	deadline := time.Now().Add(patience)
+	for at, i := range peers {
 		p := &n.Peers[i].Process
 		gone, err := p.await(time.Until(deadline))
 		errs = append(errs, err)
 		if !gone {
-			stopped[i].How = "killed"
+			stopped[at].How = "killed"
 			errs = append(errs, n.kill(i))
 			gone = p.PID == 0
 		}
@@ -376,7 +328,7 @@ func (n *Network) stopAll(patience time.Duration) ([]Stopped, error) {
 			*p = Process{}
 		}
 	}
-	return stopped, errors.Join(append(errs, n.stopApps(patience))...) // after the peers, which would report their absence
+	return stopped, errors.Join(append(errs, n.stopApps(peers, patience))...) // after the peers, which would report their absence
 }
 
 // relocate corrects the paths of a network whose directory was renamed or copied since testnet.json was saved. In a copy

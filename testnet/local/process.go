@@ -62,7 +62,22 @@ func fromStat(pid int, stat []byte) (Process, error) {
 	return Process{pid, fields[19] + " ticks after boot " + strings.TrimSpace(string(boot))}, nil
 }
 
-// Running says whether the process still runs.
+// Paused says whether a signal has suspended the process.
+func (p Process) Paused() bool {
+	running, _ := p.Running()
+	if !running {
+		return false
+	}
+
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID))
+	if err != nil {
+		return isPausedByPS(p.PID)
+	}
+	afterName := stat[bytes.LastIndexByte(stat, ')')+1:]
+	return bytes.HasPrefix(afterName, []byte(" T"))
+}
+
+// Running says whether the process still runs, or is paused.
 func (p Process) Running() (bool, error) {
 	if p.PID == 0 {
 		return false, nil
@@ -293,7 +308,8 @@ func (n *Network) chainHeight(ctx context.Context, i int) uint64 {
 
 // readyHeight returns the height of a peer's chain, or 0 unless the peer runs, answers and is ready.
 func (p Peer) readyHeight(ctx context.Context) uint64 {
-	if running, _ := p.Process.Running(); !running {
+	running, _ := p.Process.Running()
+	if !running || p.Process.Paused() {
 		return 0
 	}
 	client := api.Dial(p.API)

@@ -30,6 +30,12 @@ func fromPS(pid int) (Process, error) {
 	return Process{pid, strings.TrimSpace(started) + utcSuffix}, nil
 }
 
+// isPausedByPS is Process.Paused on systems without /proc.
+func isPausedByPS(pid int) bool {
+	state, err := exec.Command("ps", "-o", "state=", "-p", strconv.Itoa(pid)).Output()
+	return err == nil && strings.HasPrefix(strings.TrimSpace(string(state)), "T")
+}
+
 // The offsets of time zones from UTC.
 const (
 	minZoneOffset = -12 * time.Hour

@@ -28,10 +28,10 @@
 //     it.
 //   - If one peer of a new network fails to start, all are stopped.
 //   - Only the peer program knows the content of a home directory: peer init makes it. This package changes only
-//     the lines of the gossip settings in config.toml.
+//     the lines of a few settings in config.toml.
 //   - During a partition of emulated links, Up and Start wait only until the peers answer.
 //
-// Up, Start, Kill and Down lock the network only while they change it. A Session holds the lock until
+// Functions such as Up, Add, Kill and Down lock the network only while they change it. A Session holds the lock until
 // its end.
 package local
 
@@ -74,6 +74,8 @@ type Network struct {
 	Adopted []string `json:"adopted,omitempty"`
 	// Definition is a hash of the configuration with which the network was made. Up accepts the same one again.
 	Definition string `json:"definition,omitempty"`
+	// Added is the number of peers that have joined since then. They are the last ones.
+	Added int `json:"added,omitempty"`
 
 	dir      string
 	original string // if this is a copy of a running network: the directory of that network
@@ -292,6 +294,6 @@ func (s *Session) Kill(peers []int) error { return errors.Join(s.kill(peers...),
 // End ends all processes, as Down does, and unlocks the network.
 func (s *Session) End(patience time.Duration) ([]Stopped, error) {
 	defer s.unlock()
-	stopped, err := s.stopAll(patience)
+	stopped, err := s.stop(s.All(), patience)
 	return stopped, errors.Join(err, s.save())
 }

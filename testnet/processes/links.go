@@ -54,17 +54,17 @@ func (l *links) apply(e scenario.Event) {
 func (l *links) fill(t *emulation.Table) {
 	for i := range t.Peers {
 		planned, faults := l.plan.PeerPlans[i].Link, l.faults[i]
-		p := &t.Peers[i]
-		p.Link = link.Link{
+		t.SetLink(i, link.Link{
 			Up:      int64(cmp.Or(faults.rate, planned.Up)),
 			Down:    int64(cmp.Or(faults.rate, planned.Down)),
 			Latency: planned.Latency.D(),
+			Jitter:  planned.Jitter.D(),
 			Loss:    planned.Loss,
 			Queue:   cmp.Or(planned.Queue.D(), link.DefaultQueue),
 			Side:    faults.side,
-		}
-		p.Jitter = planned.Jitter.D()
+		})
 
+		p := &t.Peers[i]
 		p.From = nil
 		for from := range t.Peers {
 			p.From = append(p.From, l.path(from, i))

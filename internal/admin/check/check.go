@@ -25,6 +25,8 @@ const (
 type Peer struct {
 	node.Config        // it must pass its Check
 	AppAddress  string // of an ABCI application; empty: none
+
+	HasEmulatedLink bool // it is in a testnet whose peers answer only each other
 }
 
 // Run makes all checks. If the context ends earlier, the result means nothing.

@@ -68,6 +68,11 @@ func at(attempts []reach.Attempt, addrs ...string) []reach.Attempt {
 
 // checkNetwork visits the known peers, asks them whom they reach, and then visits the orderers that they have named.
 func checkNetwork(ctx context.Context, p Peer, st state) (lines Lines) {
+	if p.HasEmulatedLink {
+		lines.add(Skip, "network", "other peers", "no probe passes a testnet's emulated links", "peer testnet status shows the links, and peer testnet heal ends a cut")
+		return lines
+	}
+
 	network := p2p.Network{ID: p.Genesis.ID(), FormOf: p.Genesis.EquivalentFile}
 	visitor, err := visit.NewStandalone(p.Key, network.ID, network.CheckHello)
 	if err != nil {

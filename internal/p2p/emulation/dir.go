@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -104,8 +105,23 @@ func (d Dir) write(t *Table) error {
 // followTimeout is how long the peers may take to follow a change. Only a suspended process needs that long.
 const followTimeout = 30 * time.Second
 
-// Change edits the table, and returns it when every running peer follows it.
-func (d Dir) Change(ctx context.Context, edit func(*Table)) (*Table, error) {
+// Add is a Change that appends a peer with the usual link, on the side of a member.
+func (d Dir) Add(ctx context.Context, id, listen string, member int, paused []int) (*Table, error) {
+	address, ok := parseListen(listen)
+	if !ok {
+		return nil, fmt.Errorf("the new peer listens on %s: want QUIC on 127.0.0.1", listen)
+	}
+
+	return d.Change(ctx, func(t *Table) {
+		l := t.Usual
+		l.Side = t.Peers[member].Link.Side
+		t.Peers = append(t.Peers, Peer{ID: id, Address: address})
+		t.SetLink(len(t.Peers)-1, l)
+	}, paused...)
+}
+
+// Change edits the table, and returns it when every running peer follows it. The paused peers follow when they continue.
+func (d Dir) Change(ctx context.Context, edit func(*Table), paused ...int) (*Table, error) {
 	t, err := d.update(edit)
 	if err != nil {
 		return nil, err
@@ -114,6 +130,9 @@ func (d Dir) Change(ctx context.Context, edit func(*Table)) (*Table, error) {
 	ctx, cancel := context.WithTimeout(ctx, followTimeout)
 	defer cancel()
 	for i := range t.Peers {
+		if slices.Contains(paused, i) {
+			continue
+		}
 		if err := d.awaitRevision(ctx, i, t.Revision); err != nil {
 			return nil, fmt.Errorf("the links are changed, but peer %d does not follow them yet: %w: resume or kill its process", i, err)
 		}

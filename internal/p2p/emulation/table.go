@@ -36,7 +36,7 @@ type Peer struct {
 	ID      string         `json:"id"`
 	Address netip.AddrPort `json:"address"`
 	Link    link.Link      `json:"link"`
-	Jitter  time.Duration  `json:"jitter_ns,omitzero"` // largest additional delay of a packet to the peer
+	Jitter  time.Duration  `json:"jitter_ns,omitzero"` // Link.Jitter, where the peers of all releases read it
 	// From, unless it is empty, has the path from each peer, in place of link.Between. Scenarios need it for regions and faults.
 	From []link.Path `json:"from,omitempty"`
 }
@@ -47,6 +47,12 @@ func (t *Table) Path(from, to int) link.Path {
 		return paths[from]
 	}
 	return link.Between(t.Peers[from].Link, t.Peers[to].Link)
+}
+
+// SetLink replaces a peer's link.
+func (t *Table) SetLink(peer int, l link.Link) {
+	t.Peers[peer].Link = l
+	t.Peers[peer].Jitter = l.Jitter
 }
 
 // Cut moves peers to a new side, on which they reach each other and no others.

@@ -18,10 +18,24 @@ type Link struct {
 	Down int64 `json:"down"` // bits a second; zero: no limit
 	// Latency is the one-way latency between two peers with this link. Between peers with different values it is the mean.
 	Latency time.Duration `json:"latency_ns"`
-	Loss    float64       `json:"loss"`     // probability that a packet to the peer is lost
-	Queue   time.Duration `json:"queue_ns"` // longest wait of a packet, in each direction
+	Jitter  time.Duration `json:"jitter_ns,omitzero"` // largest additional delay of a packet to the peer
+	Loss    float64       `json:"loss"`               // probability that a packet to the peer is lost
+	Queue   time.Duration `json:"queue_ns"`           // longest wait of a packet, in each direction
 	// Side is the peer's side of a partition. The peer reaches only peers on the same side.
 	Side int `json:"side"`
+}
+
+// burstBits is the size of eight full packets. A starting peer sends about as many at once, for its first handshakes.
+const burstBits = 8 * 1250 * 8
+
+// BurstTime returns how long a few full packets occupy the link's slower direction, or zero if it has no limits.
+func (l Link) BurstTime() (longest time.Duration) {
+	for _, rate := range []int64{l.Up, l.Down} {
+		if rate > 0 {
+			longest = max(longest, burstBits*time.Second/time.Duration(rate))
+		}
+	}
+	return longest
 }
 
 // Path is what happens to the packets from one peer to another, apart from the queues.

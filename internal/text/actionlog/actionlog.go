@@ -39,6 +39,9 @@ const (
 	Heal     Kind = "heal"
 	KillApp  Kind = "kill-app"  // the peer itself continues
 	StartApp Kind = "start-app" // the peer itself was running
+
+	// Leader notes which peer a command's word "leader" has named. It is no action, so only Leaders returns it.
+	Leader Kind = "leader"
 )
 
 // Action is a line of the log.
@@ -106,6 +109,19 @@ func Record(dir string, a Action) error {
 
 // Read returns the actions of the testnet in dir, oldest first. It skips other lines, and takes a missing log for an empty one.
 func Read(dir string) ([]Action, error) {
+	return read(dir, func(_ Action, isAction bool) bool { return isAction })
+}
+
+// Leaders returns the peers that commands have named as the leader, oldest first.
+func Leaders(dir string) (peers []int, err error) {
+	notes, err := read(dir, func(a Action, _ bool) bool { return a.Kind == Leader })
+	for _, note := range notes {
+		peers = append(peers, note.Peers...)
+	}
+	return peers, err
+}
+
+func read(dir string, isWanted func(a Action, isAction bool) bool) ([]Action, error) {
 	raw, err := os.ReadFile(filepath.Join(dir, File))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("reading the testnet's actions: %w", err)
@@ -114,7 +130,7 @@ func Read(dir string) ([]Action, error) {
 	var actions []Action
 	for line := range bytes.Lines(raw) {
 		a, isAction := Parse(line)
-		if isAction {
+		if isWanted(a, isAction) {
 			actions = append(actions, a)
 		}
 	}
@@ -125,5 +141,5 @@ func Read(dir string) ([]Action, error) {
 func Parse(line []byte) (a Action, isAction bool) {
 	start := max(0, bytes.LastIndex(line, []byte(`{"time":`)))
 	err := json.Unmarshal(line[start:], &a)
-	return a, err == nil && a.Kind != ""
+	return a, err == nil && a.Kind != "" && a.Kind != Leader
 }

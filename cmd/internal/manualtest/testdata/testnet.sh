@@ -7,6 +7,7 @@ run docs/testnet.md#a-tour 2
 run docs/testnet.md#a-tour 3
 run docs/testnet.md#reading-the-logs 1
 run docs/testnet.md#how-blocks-have-spread 1
+run docs/testnet.md#peers-come-and-go 1
 run docs/testnet.md#the-leader-fails 1
 run docs/testnet.md#the-leader-fails 2
 follow docs/testnet.md#links 1

@@ -11,21 +11,23 @@ import (
 	"grapevine/internal/files/homefile"
 )
 
-// gossipSettings are the settings that Up changes in an existing network, each with the format of its value in config.toml.
-var gossipSettings = map[string]string{"mode": "%q", "fanout": "%s", "pull_every": "%q", "catchup": "%s"}
+// changeableSettings are the settings that Up changes in an existing network, each with the format of its value in config.toml.
+var changeableSettings = map[string]string{
+	"mode": "%q", "fanout": "%s", "pull_every": "%q", "catchup": "%s", "log_level": "%q", "log_gossip": "%s",
+}
 
-// withoutGossip returns the configuration without gossipSettings.
-func (cfg Config) withoutGossip() Config {
-	cfg.Settings = maps.Clone(cfg.Settings)
-	for key := range gossipSettings {
+// withoutChangeable returns the configuration without changeableSettings.
+func (cfg Config) withoutChangeable() Config {
+	cfg.Settings = maps.Collect(maps.All(cfg.Settings)) // a copy that is never nil
+	for key := range changeableSettings {
 		delete(cfg.Settings, key)
 	}
 	return cfg
 }
 
-// setGossip writes those of the settings that are gossipSettings into each peer's config.toml.
-func (n *Network) setGossip(settings map[string]string) error {
-	for key, format := range gossipSettings {
+// changeSettings writes those of the settings that are changeableSettings into each peer's config.toml.
+func (n *Network) changeSettings(settings map[string]string) error {
+	for key, format := range changeableSettings {
 		value, isGiven := settings[key]
 		if !isGiven {
 			continue

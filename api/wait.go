@@ -10,6 +10,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/text/amount"
 	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 )
@@ -32,7 +33,7 @@ func queryWait(r *http.Request) (int64, error) {
 	if !query.Has("wait") {
 		return 0, nil
 	}
-	wait, err := time.ParseDuration(query.Get("wait"))
+	wait, err := amount.ParseDuration(query.Get("wait"))
 	if err != nil {
 		return 0, invalid("wait is %.40q: want a time with its unit, such as 500ms or 10s", query.Get("wait"))
 	}

@@ -22,12 +22,12 @@ const (
 	maxDays = 100_000 // more days would overflow a time.Duration
 )
 
-// ParseKeep parses "all", disk space such as "50GiB", an age in days such as "30d", or a number of blocks such as "100000".
+// ParseKeep parses "all", disk space such as "50GiB", whole days such as "30d" or "720h", or a number of blocks such as "100000".
 func ParseKeep(text string) (Keep, error) {
 	blocks, err := strconv.ParseUint(text, 10, 64)
 	isNumber := err == nil
 	age, err := amount.ParseDuration(text)
-	isAge := err == nil && age%day == 0 && strings.Contains(text, "d") // 7200m may be meant as megabytes
+	isAge := err == nil && age >= 0 && age%day == 0 && strings.ContainsAny(text, "hdw") // 7200m may be meant as megabytes
 	switch {
 	case text == keepAll:
 		return Keep{}, nil

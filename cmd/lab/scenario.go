@@ -189,6 +189,7 @@ func findScenario(name string, change func(*scenario.Scenario)) (scenario.Scenar
 	if err != nil {
 		return s, cli.Usage(err)
 	}
+	warnOfAmbiguous(os.Stderr, name)
 
 	mayLackDown := s.Link.Up > s.Link.Down && s.Link.Down == scenario.Defaults().Link.Down
 	if mayLackDown {

@@ -115,6 +115,10 @@ func runChecks(cmd *cobra.Command, s *settings, home string) check.Lines {
 		return check.Unusable(home, err)
 	}
 
+	for _, warning := range s.Ambiguous {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+	}
+
 	link, _ := emulation.Find(home, genesis.PeerID(cfg.Key.Public()), cfg.Listen) // peer start reports errors
 	if cli.Terminal(os.Stderr) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "checking, which takes up to 30 s if peers do not answer")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -37,13 +38,18 @@ func loadFlags(cmd *cobra.Command) *loadOptions {
 	return o
 }
 
-// check returns an error if the load has no transaction.
+// check returns an error if the load has no transaction, or more than can be counted.
 func (o *loadOptions) check(*cobra.Command, []string) error {
 	load := o.load
 	if load.Rate <= 0 || load.Duration <= 0 || load.Senders < 1 {
 		return cli.Usagef("--rate %v, --duration %v, --senders %d: want each to be more than zero", load.Rate, load.Duration, load.Senders)
 	}
-	if load.Rate*load.Duration.Seconds() < 1 {
+
+	count := load.Rate * load.Duration.Seconds()
+	if math.IsNaN(count) || count >= math.MaxInt64 {
+		return cli.Usagef("--rate %v for --duration %v is more than can be counted: want a lower rate, such as 1000", load.Rate, load.Duration)
+	}
+	if count < 1 {
 		return cli.Usagef("--rate %v for --duration %v is less than one transaction: increase one of them", load.Rate, load.Duration)
 	}
 	return nil

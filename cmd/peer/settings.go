@@ -59,6 +59,8 @@ type settings struct {
 
 	// Ignored has the removed settings that were given.
 	Ignored []removedSetting
+	// Ambiguous has warnings about values in the file or the environment. Package cli warns of those in flags.
+	Ambiguous []string
 }
 
 // defaultAPI is the default address of a node's API, for the node and for the commands that connect to it.
@@ -179,15 +181,30 @@ func (s *settings) load(flags *pflag.FlagSet, path string) error {
 			if err := row.value.Set(text); err != nil {
 				return cli.Usage(fmt.Errorf("environment variable %s is %q: %w", row.env(), text, err))
 			}
+			s.noteAmbiguous(row, row.env(), text)
 			continue
 		}
 		if value, ok := file[row.key]; ok {
 			if err := setFromTOML(row.value, value); err != nil {
 				return cli.Usagef("%s: key %q is %v: %w", path, row.key, value, err)
 			}
+			s.noteAmbiguous(row, row.key, fmt.Sprint(value))
 		}
 	}
 	return nil
+}
+
+// noteAmbiguous records the warnings about a setting's text, under the name by which it was given.
+func (s *settings) noteAmbiguous(row setting, name, text string) {
+	for _, warning := range cli.Ambiguities(row.flag(), row.value, text) {
+		s.Ambiguous = append(s.Ambiguous, name+" "+warning)
+	}
+}
+
+func (s *settings) warnOfAmbiguous(logger *slog.Logger) {
+	for _, warning := range s.Ambiguous {
+		logger.Warn("a setting is ambiguous", "advice", warning)
+	}
 }
 
 // warnOfUnknownVariables logs the environment variables that have the prefix of settings but belong to no setting.
@@ -232,7 +249,7 @@ func setFromTOML(v cli.Value, value any) error {
 // settingsHelp returns the help text with all settings.
 func settingsHelp() string {
 	var b strings.Builder
-	b.WriteString("A setting is a flag of peer start, an environment variable, or a key of config.toml\nin the home directory. Flags override variables, and variables override config.toml.\nThe units of sizes are kB, MB, GB, TB, KiB, MiB, GiB and TiB, and those of durations\nare ms, s, m and h. In flags and variables the items of a list are separated by commas;\na flag for a list may also be repeated.\n")
+	b.WriteString("A setting is a flag of peer start, an environment variable, or a key of config.toml\nin the home directory. Flags override variables, and variables override config.toml.\nThe units of sizes are kB, MB, GB, TB, KiB, MiB, GiB and TiB, and those of durations\nare ms, s, m, h, d and w. In flags and variables the items of a list are separated by commas;\na flag for a list may also be repeated.\n")
 	for _, row := range defaultSettings().table() {
 		fmt.Fprintf(&b, "\n  %s (%s)\n      default %s\n      --%s  %s\n%s\n", row.key, row.value.Type(), row.value.ToTOML(), row.flag(), row.env(), cli.Wrap(row.help, "      "))
 	}

@@ -157,7 +157,7 @@ func TestWrongSettingsAreNamed(t *testing.T) {
 		{`block_timeout = "3"`, "want a duration such as"},
 		{`block_timeout = "-3s"`, "want a duration such as"},
 		{`pool_max_bytes = true`, "want a size in quotes"},
-		{`pool_max_bytes = "3XB"`, `there is no unit "XB": want B, kB, MB`},
+		{`pool_max_bytes = "3XB"`, `there is no unit "XB": want B, kB, KiB`},
 		{`pool_max_bytes = "9999999999GiB"`, "is too much"},
 		{"seed = -1", "want a number from 0"},
 	} {

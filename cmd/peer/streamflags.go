@@ -56,6 +56,9 @@ func (f *streamFlags) beginningAt(from failover.Cursor) (failover.Stream, error)
 	}
 
 	warn := func(text string) { fmt.Fprintln(f.cmd.ErrOrStderr(), "warning:", text) }
+	if since.After(now) {
+		warn(fmt.Sprintf("--since %q is %s, which is in the future", f.since, since.Local().Format(time.DateTime)))
+	}
 	return failover.Stream{From: from, To: f.to, Since: since, Until: until, Results: f.results, Warn: warn}, nil
 }
 

@@ -88,6 +88,9 @@ func (f *linkFlags) setBandwidth(text string) error {
 	}
 
 	up, err := parseLinkRate(upText)
+	if err != nil && hasBoth {
+		return fmt.Errorf("a comma separates upload and download, and a fraction needs a point: %w", err)
+	}
 	if err != nil {
 		return err
 	}
@@ -109,7 +112,10 @@ func parseLinkDelay(text string, least time.Duration) (time.Duration, error) {
 
 func parseLinkRate(text string) (int64, error) {
 	rate, err := amount.Rates.Parse(text)
-	if err != nil || rate < minLinkRate || rate > maxLinkRate {
+	if err != nil {
+		return 0, err
+	}
+	if rate < minLinkRate || rate > maxLinkRate {
 		return 0, fmt.Errorf("want %s to %s, such as 20mbit", amount.Rates.Format(minLinkRate), amount.Rates.Format(maxLinkRate))
 	}
 	return rate, nil

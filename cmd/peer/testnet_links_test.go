@@ -38,6 +38,8 @@ func TestImpossibleLinksAreRefusedWithTheirRange(t *testing.T) {
 		"--queue=0s":                "1ms to 10s",
 		"--bandwidth=0":             "1kbit to 100gbit",
 		"--bandwidth=1mbit,101gbit": "1kbit to 100gbit",
+		"--bandwidth=20mbps":        `no unit "mbps"`,
+		"--bandwidth=1,5mbit":       "needs a point",
 		"--loss=1":                  "less than 100%",
 		"--loss=NaN":                "less than 100%",
 	} {

@@ -177,7 +177,7 @@ func (n *Network) isDefinedBy(cfg Config) bool {
 func (cfg Config) definition() string {
 	ofApp, _ := os.ReadFile(cfg.AppGenesis) // if there is no such file, the hash differs by the path or the content
 	h := sha256.New()
-	fmt.Fprintln(h, cfg.Orderers, cfg.Ordering, cfg.Limits, cfg.Writers, cfg.IdleInterval, cfg.Settings, cfg.AppGenesis)
+	fmt.Fprintln(h, cfg.Orderers, cfg.Ordering, cfg.Limits, cfg.Writers, cfg.IdleInterval, inBinaryUnits(cfg.Settings), cfg.AppGenesis)
 	fmt.Fprintln(h, cfg.MinBlockInterval, cfg.Skipping)
 	h.Write(ofApp)
 	return hex.EncodeToString(h.Sum(nil))

@@ -6,9 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/amount"
 )
 
 // changeableSettings are the settings that Up changes in an existing network, each with the format of its value in config.toml.
@@ -23,6 +25,22 @@ func (cfg Config) withoutChangeable() Config {
 		delete(cfg.Settings, key)
 	}
 	return cfg
+}
+
+// inBinaryUnits returns settings with sizes such as 2GB in the units in which releases before 0.8.0 have hashed them.
+func inBinaryUnits(settings map[string]string) map[string]string {
+	settings = maps.Clone(settings)
+	for key, text := range settings {
+		size, err := amount.Sizes.Parse(text)
+		isDecimal := err == nil && size > 0 && !strings.HasSuffix(text, "iB")
+		switch {
+		case isDecimal && size%(1<<20) == 0:
+			settings[key] = fmt.Sprintf("%dMiB", size>>20)
+		case isDecimal && size%(1<<10) == 0:
+			settings[key] = fmt.Sprintf("%dKiB", size>>10)
+		}
+	}
+	return settings
 }
 
 // changeSettings writes those of the settings that are changeableSettings into each peer's config.toml.

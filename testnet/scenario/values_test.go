@@ -39,7 +39,7 @@ func TestAmountsReadAsPeopleWriteThem(t *testing.T) {
 
 func TestWhatIsNoAmount(t *testing.T) {
 	for _, text := range []string{
-		"", "B", "1", "1 ", "-1B", "+1B", "1e3B", "0x1B", "1_0B", ".B", "0.1B", "1/2kB", "1PB", "1mib", "1b",
+		"", "B", "1", "1 ", "-1B", "+1B", "1e3B", "0x1B", "1_0B", ".B", "0.1B", "1/2kB", "1PB", "1Mib", "1b",
 		"9223372036854775808B", "99999999999999MiB", "111111111111111111111B", "000000000000000000001B", "1.0.0B", "infB", "50mbit",
 	} {
 		b := Bytes(7)
@@ -69,8 +69,8 @@ func TestErrorsOfAmounts(t *testing.T) {
 		"1.0.0B":        `size "1.0.0B": want a number and its unit`,
 		"1,5MiB":        `size "1,5MiB" has a comma: want a decimal point`,
 		"1":             `size "1" has no unit: want one such as 250B, 64KiB or 1MiB`,
-		"1PiB":          `size "1PiB": there is no unit "PiB": want B, kB, MB, GB, TB, KiB, MiB, GiB or TiB`,
-		"1mib":          `size "1mib": there is no unit "mib": want B, `,
+		"1PiB":          `size "1PiB": there is no unit "PiB": want B, kB, KiB, MB, MiB, GB, GiB, TB or TiB`,
+		"1Mib":          `size "1Mib": there is no unit "Mib": want B, `,
 		"-1MiB":         `size "-1MiB" is negative: want 0 or more`,
 		"-1":            `size "-1" is negative: want 0 or more`,
 		"0.5B":          `size "0.5B": want a whole number of bytes`,

@@ -114,6 +114,7 @@ func execute(ctx context.Context, root *cobra.Command, args []string, report []f
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		parsed = true
 		warnOfOverridden(cmd, args)
+		warnOfAmbiguous(cmd, args)
 		return nil
 	}
 	root.SetArgs(args)
@@ -140,14 +141,8 @@ func execute(ctx context.Context, root *cobra.Command, args []string, report []f
 // warnOfOverridden warns if a flag for one path or string is given with different values, since users may expect them to
 // add up. It prints no value, which may have a password.
 func warnOfOverridden(cmd *cobra.Command, args []string) {
-	if cmd.DisableFlagParsing {
-		return
-	}
-	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	flags.AddFlagSet(cmd.Flags())
-
 	values := map[string]string{}
-	_ = flags.ParseAll(args, func(f *pflag.Flag, value string) error { // cobra has parsed the same arguments
+	visitGiven(cmd, args, func(f *pflag.Flag, value string) {
 		_, isPath := f.Value.(pathValue)
 		takesOne := isPath || f.Value.Type() == "string"
 		earlier, isRepeated := values[f.Name]
@@ -155,6 +150,19 @@ func warnOfOverridden(cmd *cobra.Command, args []string) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "warning: --%s is repeated, and only its last value counts\n", f.Name)
 		}
 		values[f.Name] = value
+	})
+}
+
+// visitGiven calls visit for each flag of a command line, with its text as it was typed.
+func visitGiven(cmd *cobra.Command, args []string, visit func(f *pflag.Flag, text string)) {
+	if cmd.DisableFlagParsing {
+		return
+	}
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.AddFlagSet(cmd.Flags())
+
+	_ = flags.ParseAll(args, func(f *pflag.Flag, text string) error { // cobra has parsed the same arguments
+		visit(f, text)
 		return nil
 	})
 }

@@ -288,12 +288,6 @@ func (v sizeValue) FromTOML(in any) (string, error) {
 	return "", errors.New(`want a size in quotes, such as "64KiB"`)
 }
 
-// units are the units of sizes, largest first.
-var units = []struct {
-	name string
-	size int
-}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}}
-
 // parseSize parses a number of bytes, optionally with a unit.
 func parseSize(s string) (int, error) {
 	s = strings.TrimSpace(s)
@@ -307,12 +301,10 @@ func parseSize(s string) (int, error) {
 	return int(n), err
 }
 
-// formatSize formats n with the largest unit that divides it.
+// formatSize formats a multiple of 1 KiB with the largest unit that divides it, and other sizes as numbers.
 func formatSize(n int) string {
-	for _, u := range units {
-		if n >= u.size && n%u.size == 0 {
-			return strconv.Itoa(n/u.size) + u.name
-		}
+	if n > 0 && n%1024 == 0 {
+		return amount.Sizes.Format(int64(n))
 	}
 	return strconv.Itoa(n)
 }

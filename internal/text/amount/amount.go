@@ -24,22 +24,27 @@ type Measure struct {
 	name     string                 // name of the quantity
 	smallest string                 // name of the smallest unit, for messages
 	examples string                 // examples of amounts, for messages
-	units    []unit                 // in the order in which Format tries them, with the smallest at the end
+	units    []unit                 // the largest first
 	sameUnit func(a, b string) bool // reports whether two names mean the same unit
 }
 
-// The quantities. The units of sizes are case-sensitive, since Mb would mean bits.
+// The quantities.
 var (
 	Sizes = Measure{"size", "bytes", "250B, 64KiB or 1MiB",
-		[]unit{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"TB", 1e12}, {"GB", 1e9}, {"MB", 1e6}, {"kB", 1e3}, {"B", 1}},
-		func(a, b string) bool { return a == b }}
+		[]unit{{"TiB", 1 << 40}, {"TB", 1e12}, {"GiB", 1 << 30}, {"GB", 1e9}, {"MiB", 1 << 20}, {"MB", 1e6}, {"KiB", 1 << 10}, {"kB", 1e3}, {"B", 1}},
+		isSizeUnit}
 	Rates = Measure{"rate", "bits a second", "500kbit, 50mbit or 1gbit",
 		[]unit{{"gbit", 1e9}, {"mbit", 1e6}, {"kbit", 1e3}, {"bit", 1}},
 		isRateUnit}
 )
 
 // otherSpellings has further names of units. They are case-sensitive, since tc(8) takes mbps for megabytes a second.
-var otherSpellings = map[string]string{"KB": "kB", "Kbps": "kbit", "Mbps": "mbit", "Gbps": "gbit"}
+var otherSpellings = map[string]string{"KB": "kB", "kbps": "kbit", "Kbps": "kbit", "Mbps": "mbit", "Gbps": "gbit"}
+
+// isSizeUnit reports whether a text names a unit of sizes, exactly or all in lower case. Mb and b would mean bits.
+func isSizeUnit(name, text string) bool {
+	return text == name || text == strings.ToLower(name) && text != "b"
+}
 
 // isRateUnit reports whether a text names a unit of rates, as flags write it (mbit) or as results do (Mbit/s).
 func isRateUnit(name, text string) bool {
@@ -103,7 +108,7 @@ func (m Measure) unitNames() string {
 	return strings.Join(names[:last], ", ") + " or " + names[last]
 }
 
-// Format formats an amount n, which is in the smallest unit. It uses the first unit of which n is a multiple.
+// Format formats an amount n, which is in the smallest unit. It uses the largest unit of which n is a multiple.
 func (m Measure) Format(n int64) string {
 	for _, u := range m.units {
 		if n != 0 && n%u.size == 0 {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestRatesParseAsTheyArePrinted(t *testing.T) {
-	for _, text := range []string{"50mbit", "50Mbps", "50 Mbit/s", "50.00 Mbit/s", "0.05Gbit/s", "50000 kbit/s"} {
+	for _, text := range []string{"50mbit", "50Mbps", "50000kbps", "50 Mbit/s", "50.00 Mbit/s", "0.05Gbit/s", "50000 kbit/s"} {
 		if got, err := Rates.Parse(text); got != 50e6 || err != nil {
 			t.Errorf("%q: got %d, %v", text, got, err)
 		}
@@ -69,7 +69,7 @@ func TestTimesAreLocalUnlessTheyHaveAZone(t *testing.T) {
 func TestDurationsHaveDaysAndSpaces(t *testing.T) {
 	for text, want := range map[string]string{
 		"0": "0s", "-1m30s": "-1m30s", "7d": "168h0m0s", "1.5 days": "36h0m0s", "1d 2h3min": "26h3m0s",
-		"0.35 s": "350ms", "500 µs": "500µs", " 010s\r\n": "10s",
+		"1w": "168h0m0s", "50msec": "50ms", "0.35 s": "350ms", "500 µs": "500µs", " 010s\r\n": "10s",
 	} {
 		if got, err := ParseDuration(text); got.String() != want || err != nil {
 			t.Errorf("%q: got %v, %v, want %s", text, got, err, want)
@@ -83,7 +83,7 @@ func TestDurationsHaveDaysAndSpaces(t *testing.T) {
 }
 
 func TestSizesParseAsTheyArePrinted(t *testing.T) {
-	for text, want := range map[string]int64{"4KB": 4000, "1.2 KiB": 1228, "010 B": 10} {
+	for text, want := range map[string]int64{"4KB": 4000, "50gb": 50e9, "1.2 KiB": 1228, "010 B": 10} {
 		if got, err := Sizes.Parse(text); got != want || err != nil {
 			t.Errorf("%q: got %d, %v, want %d", text, got, err, want)
 		}

@@ -11,15 +11,17 @@ import (
 // durationTerm matches a number with its unit, at the start of a text.
 var durationTerm = regexp.MustCompile(`^([0-9.]+) *(\pL+) *`)
 
-// goUnits has Go's names for other spellings of units. Go itself has no unit d.
+// goUnits has Go's names for other spellings of units. Go itself has no units d and w.
 var goUnits = map[string]string{
+	"usec": "us", "msec": "ms",
 	"sec": "s", "second": "s", "seconds": "s",
 	"min": "m", "minute": "m", "minutes": "m",
 	"hour": "h", "hours": "h",
 	"day": "d", "days": "d",
+	"week": "w", "weeks": "w",
 }
 
-// ParseDuration parses what time.ParseDuration does. Without a sign, a duration may also have days of 24 hours,
+// ParseDuration parses what time.ParseDuration does. Without a sign, a duration may also have days of 24 hours, weeks,
 // spaces, and units as words: 1d12h, 0.35 s or 7 days.
 func ParseDuration(text string) (time.Duration, error) {
 	rest := strings.TrimSpace(text)
@@ -52,8 +54,11 @@ func parseDurationTerm(number, unit string) (d time.Duration, ok bool) {
 		unit = short
 	}
 	factor := time.Duration(1)
-	if unit == "d" {
+	switch unit {
+	case "d":
 		unit, factor = "h", 24
+	case "w":
+		unit, factor = "h", 7*24
 	}
 
 	d, err := time.ParseDuration(number + unit)

@@ -243,7 +243,7 @@ func (q *StartupQuorum) checkEnough(a answers, partialMesh bool) error {
 		if q.Listed {
 			source = "the rules list"
 		}
-		reason := fmt.Sprintf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; start them",
+		reason := fmt.Sprintf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; start them, or if they run, let them connect to this peer",
 			a.expectedReachable, a.expected, source, clearance.NameList(a.missing))
 		return clearance.Unanswered{Reason: reason, Height: q.height}
 	case partialMesh && 2*a.connected <= q.Degree:

@@ -91,7 +91,7 @@ func TestStartupQuorum(t *testing.T) {
 			{3 * time.Hour, 6, 6, []Member{here("a", 6)}, ""}}},
 		"the home knew others": {StartupQuorum{}, []look{
 			{0, 5, 0, []Member{here("new", 0), knew("a", false), knew("b", false)}, "1 of the 3 peers that this home knew last"},
-			{time.Hour, 5, 0, []Member{here("new", 5), knew("a", false), knew("b", false)}, "missing are a, b; start them; the last resort forks the chain"},
+			{time.Hour, 5, 0, []Member{here("new", 5), knew("a", false), knew("b", false)}, "missing are a, b; start them, or if they run, let them connect to this peer; the last resort forks the chain"},
 			{2 * time.Hour, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, "just answered"},
 			{2*time.Hour + 9*time.Second, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, "waits for b"},
 			{2*time.Hour + 10*time.Second, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, ""}}},
@@ -101,7 +101,7 @@ func TestStartupQuorum(t *testing.T) {
 			{time.Hour + time.Second, 5, 0, []Member{knew("a", true), knew("b", true), {Name: "c", Answer: true, Expected: true, Height: 6}}, "c reports height 6"},
 			{time.Hour + 20*time.Second, 6, 0, []Member{knew("a", true), knew("b", true), {Name: "c", Answer: true, Expected: true, Height: 6}}, ""}}},
 		"a list": {StartupQuorum{Listed: true}, []look{
-			{0, 5, 0, []Member{knew("a", true), knew("b", false), knew("c", false)}, "2 of the 4 peers that the rules list have answered, itself included, want the majority; missing are b, c; start them; the last resort forks the chain"},
+			{0, 5, 0, []Member{knew("a", true), knew("b", false), knew("c", false)}, "2 of the 4 peers that the rules list have answered, itself included, want the majority; missing are b, c; start them, or if they run, let them connect to this peer; the last resort forks the chain"},
 			{3 * time.Hour, 5, 0, []Member{knew("a", true), knew("b", true), knew("c", false)}, "just answered"},
 			{4 * time.Hour, 5, 0, []Member{knew("a", true), knew("b", true), knew("c", false)}, ""}}},
 		"a list of more than it is connected to": {StartupQuorum{Listed: true, Degree: 8}, []look{

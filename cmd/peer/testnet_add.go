@@ -47,7 +47,7 @@ partition.`,
 			return startError(n.dir, err)
 		}
 		return out.Print(cmd, p, func(w io.Writer) {
-			fmt.Fprintf(w, "%s was added through peer %d, and %s\n", p.Name(), member, n.startedText())
+			fmt.Fprintf(w, "%s was added through peer %d: it %s\n", p.Name(), member, n.startedText())
 			fmt.Fprintf(w, "PEER\tAPI\tPEER ID\n%d\t%s\t%s\n", p.Index, p.API, p.ID)
 		})
 	})

@@ -30,7 +30,7 @@ func TestAddedPeersJoinThroughOneMemberAndStay(t *testing.T) {
 	n.do(t, "add").Want(t, cli.ExitRefused, inTheWay)
 	testkit.NoError(t, os.Remove(inTheWay))
 
-	n.prints(t, "add"+timeout, "peer 1 was added through peer 0, and is ready")
+	n.prints(t, "add"+timeout, "peer 1 was added through peer 0: it is ready")
 	n.prints(t, "add --through 1"+timeout, "peer 2 was added through peer 1")
 	if height := n.statusOf(t, 2).Height; height != 1 {
 		t.Errorf("the newcomer is at height %d, want 1", height)

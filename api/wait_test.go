@@ -115,7 +115,7 @@ func TestWaitInTheQuery(t *testing.T) {
 			w.t.Error("a refused request has submitted its transaction")
 		}
 		time.AfterFunc(time.Second, func() { w.grow(w.tx("b"), tx) })
-		status, body := post("?wait=1m")
+		status, body := post("?wait=1min")
 		w.want("a minute", status, body, http.StatusOK, `"status":"committed"`, `"height":1`, `"index":1`)
 	})
 }

@@ -162,7 +162,7 @@ func testnetUp() *cobra.Command {
 		Args:    noUpArguments,
 	}
 	dir := dirFlag(cmd)
-	cli.UsualFlags(cmd, "peers", "orderers", "dir", "app", "fresh", "base-port", "latency", "bandwidth", "loss")
+	cli.UsualFlags(cmd, "peers", "orderers", "dir", "app", "fresh", "base-port", "latency", "bandwidth", "loss", "log-gossip")
 	cfg := local.Config{Orderers: 1, Settings: map[string]string{}}
 	peers := 7
 	cmd.Flags().VarP(cli.Count(&peers, 1, local.MaxPeers), "peers", "n", "number of peers")

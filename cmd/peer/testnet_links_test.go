@@ -109,6 +109,8 @@ func TestLinksAndTheChainSurviveRestarts(t *testing.T) {
 		t.Errorf("the peer has a way around the cut: %v", s)
 	}
 
+	n.prints(t, "heal leader", partition)
+	n.do(t, "heal", "leader").Want(t, cli.ExitRefused, "name peer 2")
 	n.prints(t, "heal", "link of each peer: latency 5ms\n")
 	n.prints(t, "check --acknowledged"+timeout, "3 ledgers at height 2 agree")
 	n.prints(t, "logs", ">>> start peers 0, 1, 2\n", ">>> stop peers 0, 1, 2\n", ">>> cut peer 2; "+partition, ">>> kill peer 2\n", ">>> start peer 2\n",

@@ -42,9 +42,9 @@ func TestAddedPeersJoinThroughOneMemberAndStay(t *testing.T) {
 	}
 
 	n.prints(t, "down")
-	n.prints(t, "up -n 1 --tags site=a --log-level warn"+timeout, "3 peers are up", "link of each peer: latency 0s, jitter 1ms\n")
+	n.prints(t, "up -n 1 --tags site=a --log-level warn --log-gossip"+timeout, "3 peers are up", "link of each peer: latency 0s, jitter 1ms\n")
 	n.prints(t, "check --acknowledged"+timeout, "3 ledgers at height 1 agree")
-	if s := n.settingsOf(2); s.LogLevel != "warn" {
+	if s := n.settingsOf(2); s.LogLevel != "warn" || !s.LogGossip {
 		t.Errorf("after a restart with other logs, the settings are %+v", s)
 	}
 

@@ -206,7 +206,7 @@ func testQuiet(t *testing.T) {
 		t.Errorf("an idle network: %v", err)
 	}
 	w.append(t, 0, w.tx(1, "a"))
-	if err := Quiet(t.Context(), w.peers, 0, none); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "heights 0 to 1") {
+	if err := Quiet(t.Context(), w.peers, 0, none); !errors.Is(err, context.DeadlineExceeded) || !strings.HasSuffix(err.Error(), "heights 0 to 1") {
 		t.Errorf("a peer behind: %v, want a timeout that names the heights", err)
 	}
 	w.append(t, 1, w.tx(1, "a"))

@@ -30,6 +30,7 @@ func TestHelpBeginsWithWhatIsUsual(t *testing.T) {
 }
 
 func TestUnknownSubcommandGetsASuggestion(t *testing.T) {
-	peer(t, "testnet", "stop").Want(t, cli.ExitUsage, "you mean down")
+	peer(t, "testnet", "remove").Want(t, cli.ExitUsage, "you mean down")
+	peer(t, "testnet", "stop").Want(t, cli.ExitUsage, "peer testnet down")
 	peer(t, "tx", "sumbit").Want(t, cli.ExitUsage, "you mean submit")
 }

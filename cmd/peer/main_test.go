@@ -31,8 +31,8 @@ func peer(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot()); count != 62 {
-		t.Errorf("%d commands: want the 62 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot()); count != 66 {
+		t.Errorf("%d commands: want the 66 that there are", count)
 	}
 	r := peer(t, "testnet", "load", "--help").Want(t, cli.ExitOK)
 	if !strings.Contains(r.Out, "Examples:") {
@@ -41,7 +41,10 @@ func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 }
 
 func TestCommandsThatPrintDataDoSoAsJSON(t *testing.T) {
-	silent := map[string]bool{"start": true, "testnet watch": true, "testnet logs": true, "testnet kill": true, "testnet start": true, "event send": true}
+	silent := map[string]bool{
+		"start": true, "testnet watch": true, "testnet logs": true, "event send": true,
+		"testnet kill": true, "testnet stop": true, "testnet start": true, "testnet pause": true, "testnet resume": true,
+	}
 	clitest.ForEachCommand(newRoot(), func(words []string, c *cobra.Command) {
 		name := strings.Join(words, " ")
 		if has := c.Flags().Lookup("output") != nil; has == silent[name] {

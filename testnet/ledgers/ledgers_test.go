@@ -214,7 +214,7 @@ func testQuiet(t *testing.T) {
 	if _, err := w.pools[1].Submit(time.Now(), []*block.Tx{tx}); err != nil {
 		t.Fatal(err)
 	}
-	if err := Quiet(t.Context(), w.peers, 0, none); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "holds 1 transactions") {
+	if err := Quiet(t.Context(), w.peers, 0, none); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "holds 1 transaction") {
 		t.Errorf("a transaction waits: %v, want a timeout that counts it", err)
 	}
 	most := uint32(0)

@@ -159,6 +159,11 @@ func (d *Driver) PeerLeaving(p wire.PeerID) {
 	})
 }
 
+// SetDead sets whether the failure detector holds a neighbour for dead. A p2p.Host calls it.
+func (d *Driver) SetDead(p wire.PeerID, isDead bool) {
+	d.post(func(l *loop, _ time.Time) { l.core.SetDead(p, isDead) })
+}
+
 // avoidRoute routes transactions around a neighbour whose connection is about to end.
 func (l *loop) avoidRoute(p wire.PeerID) {
 	l.publisher.with(func(c *txroute.Core, now time.Time) { c.PeerLeaving(now, p) })

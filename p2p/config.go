@@ -117,6 +117,14 @@ type LeavingHandler interface {
 	PeerLeaving(p wire.PeerID)
 }
 
+// verdictHandler is a Handler that wants to know which neighbours the failure detector holds for dead. A connection
+// outlasts a crash by half a minute.
+type verdictHandler interface {
+	// SetDead reports a new verdict. The calls for a connection are serial, and precede its PeerDown. Each connection
+	// begins with a live neighbour.
+	SetDead(p wire.PeerID, isDead bool)
+}
+
 // timing has the host's time-outs. The time-outs are fields instead of constants, so that tests
 // can shorten them.
 type timing struct {

@@ -147,6 +147,23 @@ func (t *linkTable) drain(p wire.PeerID, to Handler) {
 	}
 }
 
+// setDead passes the verdict about a member to its link, if it is a neighbour. It never blocks.
+func (t *linkTable) setDead(p wire.PeerID, isDead bool) {
+	l := t.neighbourLink(p)
+	if l == nil {
+		return
+	}
+
+	wasDead := l.isDead.Swap(isDead)
+	if wasDead == isDead {
+		return
+	}
+	select {
+	case l.judged <- struct{}{}:
+	default: // the link has yet to read the verdict
+	}
+}
+
 // disconnectLargestQueue disconnects the neighbour with the most bytes in its queues. A peer that sends many requests and
 // does not read the answers must not use up the shared budget. The method does nothing while the link of an earlier call has
 // not ended yet.

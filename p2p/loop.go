@@ -45,6 +45,7 @@ type loopState struct {
 	admission      admission
 	dials          *dials
 	members        *membership.Core
+	memberLog      memberLog
 	nextTopicCheck time.Time // when checkTopic is next due
 	nextDescribe   time.Time // when the content of the own member record is next determined
 }
@@ -105,7 +106,7 @@ func (h *Host) loop(ctx context.Context) error {
 
 // deadline returns when the next timer of any core is due.
 func (h *Host) deadline() time.Time {
-	next := deadline.Earliest(h.nextTopicCheck, h.dials.deadline(), h.members.Deadline())
+	next := deadline.Earliest(h.nextTopicCheck, h.dials.deadline(), h.members.Deadline(), h.memberLog.windowEnd)
 	for _, p := range h.pairings.byPeer {
 		next = deadline.Earliest(next, p.deadline())
 	}

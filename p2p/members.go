@@ -252,6 +252,7 @@ func (h *Host) startMembership(now time.Time) error {
 		FullMeshMax:  2 * h.cfg.Neighbours,
 		MayDial:      h.admission.mayDial,
 		Drain:        true,
+		ReportStates: true,
 	}
 	for _, info := range h.addrs.bootstrap {
 		key, err := keyOf(info.ID)
@@ -305,6 +306,7 @@ func (h *Host) tickMembership(now time.Time) error {
 	if d := h.members.Deadline(); !d.IsZero() && !now.Before(d) {
 		h.members.Tick(now)
 	}
+	h.memberLog.tick(now, h.log, h.members.Size())
 	return h.applyMembership(now)
 }
 
@@ -323,6 +325,9 @@ func (h *Host) applyMembership(now time.Time) error {
 			h.table.drain(PeerIDFromKey(e.Key), h.handler)
 		case membership.Release:
 			h.release(e.Key)
+		case membership.StateChanged:
+			h.table.setDead(PeerIDFromKey(e.Key), e.State == membership.Dead)
+			h.memberLog.add(now, h.log, e, h.members.Size())
 		case membership.Equivocation:
 			h.log.Warn("member signs two records under one version", "peer", PeerIDFromKey(e.Key))
 		case membership.EventReceived:

@@ -259,6 +259,14 @@ func (e *Engine) PeerDown(now time.Time, p wire.PeerID) {
 	e.puller.watchGap(now)
 }
 
+// SetDead sets whether the failure detector holds a neighbour for dead. Random choices then pass it over. The verdict
+// may be wrong, so the neighbour still gets answers and whatever goes to all, and is pulled from as a last resort.
+func (e *Engine) SetDead(p wire.PeerID, isDead bool) {
+	if n := e.byID[p]; n != nil {
+		n.isDead = isDead
+	}
+}
+
 // PeerTip records the height of a neighbour's chain. Any message may contain the height.
 func (e *Engine) PeerTip(now time.Time, p wire.PeerID, height uint64) {
 	if n := e.byID[p]; n != nil && height > n.tip {

@@ -67,8 +67,13 @@ func (a *announcer) push(now time.Time, b *entry, from wire.PeerID, sending Send
 		count = a.fanout()
 	}
 
-	// 4. Draw them among the neighbours that may lack the block.
-	to := a.sample(count, func(n *neighbour) bool { return n.id != from && n.tip < b.block.Height })
+	// 4. Draw them among the live neighbours that may lack the block. If there are places for all, dead ones get theirs
+	// too: the verdict may be wrong, and votes and shards depend on the announcement.
+	isToAll := count >= len(a.peers)
+	to := a.sample(count, func(n *neighbour) bool {
+		mayLack := n.id != from && n.tip < b.block.Height
+		return mayLack && (!n.isDead || isToAll)
+	})
 
 	// 5. Send the announcement. Neighbours that relay none of the producer's shards get theirs after the shards.
 	to = a.postponeIdle(now, b, to, sending)

@@ -25,6 +25,7 @@ type neighbour struct {
 	lagAt          time.Time     // when the neighbour last sent its height
 	asked          unconfirmed   // see PollAll
 	delay          time.Duration // one-way delay of the connection
+	isDead         bool          // see SetDead
 	preferred      bool          // see Prefer
 	assemblesSeals bool          // see SupportsPartialSeals
 	wasInSync      bool          // the neighbour has been in sync at least once since it connected
@@ -52,32 +53,44 @@ func (v *view) find(p wire.PeerID) (int, bool) {
 	return slices.BinarySearchFunc(v.peers, p, func(n *neighbour, p wire.PeerID) int { return cmp.Compare(n.id, p) })
 }
 
-// sample returns up to n random neighbours that pass the filter. If only some neighbours are preferred, preferred
-// neighbours and others alternate in the sample. So unknown peers that have connected to this peer get at most half of
-// the places, however many they are.
-func (v *view) sample(n int, pass func(*neighbour) bool) (out []wire.PeerID) {
-	var others, preferred []wire.PeerID
-	mixed := v.preferred > 0 && v.preferred < len(v.peers)
+// sample returns up to n random neighbours that pass the filter. Dead ones get only the places that no live one takes.
+func (v *view) sample(n int, pass func(*neighbour) bool) []wire.PeerID {
+	var chosen, preferred, dead []wire.PeerID
+	isMixed := v.preferred > 0 && v.preferred < len(v.peers)
 	for _, i := range v.rng.Perm(len(v.peers)) {
-		switch p := v.peers[i]; {
+		p := v.peers[i]
+		switch {
 		case !pass(p):
-		case mixed && p.preferred:
+		case p.isDead:
+			dead = append(dead, p.id)
+		case isMixed && p.preferred:
 			preferred = append(preferred, p.id)
-		case mixed || len(others) < n:
-			others = append(others, p.id)
+		case len(chosen) < n:
+			chosen = append(chosen, p.id)
 		}
 	}
-	if !mixed {
-		return others
+
+	// Unknown peers that have connected to this peer get at most half of the places, however many they are.
+	if isMixed {
+		chosen = v.alternate(n, preferred, chosen)
 	}
-	next, afterNext := preferred, others
+
+	spare := min(n-len(chosen), len(dead))
+	return append(chosen, dead[:spare]...)
+}
+
+// alternate takes up to n neighbours from two lists in turn, and begins with a random one of the lists.
+func (v *view) alternate(n int, next, afterNext []wire.PeerID) (out []wire.PeerID) {
 	if v.rng.IntN(2) == 0 {
-		next, afterNext = others, preferred
+		next, afterNext = afterNext, next
 	}
-	for ; len(out) < n && len(next)+len(afterNext) > 0; next, afterNext = afterNext, next {
+
+	for len(out) < n && len(next)+len(afterNext) > 0 {
 		if len(next) > 0 {
-			out, next = append(out, next[0]), next[1:]
+			out = append(out, next[0])
+			next = next[1:]
 		}
+		next, afterNext = afterNext, next
 	}
 	return out
 }

@@ -167,6 +167,9 @@ func (p *Peer) Preferred(id wire.PeerID) bool { return p.fresh.Preferred(id) }
 // PeerLeaving reports that this peer will close the connection to a neighbour in some seconds.
 func (p *Peer) PeerLeaving(now time.Time, id wire.PeerID) { p.spread.PeerLeaving(now, id) }
 
+// SetDead sets whether the failure detector holds a neighbour for dead: see fresh.Engine.SetDead.
+func (p *Peer) SetDead(id wire.PeerID, isDead bool) { p.fresh.SetDead(id, isDead) }
+
 // PeerDown removes a neighbour.
 func (p *Peer) PeerDown(now time.Time, id wire.PeerID) {
 	p.fresh.PeerDown(now, id)

@@ -43,6 +43,8 @@ type Config struct {
 	KeepFirst, KeepNear float64
 	// Drain makes the core announce the Release of a neighbour that it replaces, by a Drain some seconds earlier.
 	Drain bool
+	// ReportStates turns the effect StateChanged on.
+	ReportStates bool
 }
 
 // The defaults of Config.

@@ -88,18 +88,6 @@ func (v *view) judgement(now time.Time, m *member) Judgement {
 	return j
 }
 
-// recordJudgement adds a change of state to the history, if the old or the new state is suspect, dead or left.
-func (h *history) recordJudgement(now time.Time, m *member, before State) {
-	if !m.verified {
-		return // invented members could fill the history by leaving
-	}
-	isNotable := func(s State) bool { return s == Suspect || s == Dead || s == Left }
-	if !isNotable(before) && !isNotable(m.state) {
-		return
-	}
-	h.add(m, h.view.judgement(now, m))
-}
-
 // add adds a judgement. If the member already has the maximum number, it replaces the member's oldest
 // judgement. If the whole history is full, it replaces the oldest judgement of all members.
 func (h *history) add(m *member, j Judgement) {

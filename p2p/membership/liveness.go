@@ -73,24 +73,48 @@ func (c *Core) rememberReached(now time.Time, k block.PublicKey, group uint32) {
 	}
 }
 
+// StateChanged reports that a verified member has become suspect or dead, has left, or is alive again after one of
+// these. See Config.ReportStates.
+type StateChanged struct {
+	Key    block.PublicKey
+	State  State
+	Silent time.Duration // time since the member's last sign of life
+}
+
+func (StateChanged) effect() {}
+
+// isNotable reports whether the changes to and from a state are recorded and reported.
+func (s State) isNotable() bool { return s == Suspect || s == Dead || s == Left }
+
 // setState changes a member's state.
 func (c *Core) setState(now time.Time, m *member, s State) {
 	if m.state == s {
 		return
 	}
+
 	before, wasDeparted := m.state, m.departed()
 	c.view.change(m, func() { m.state, m.hidden = s, false })
 	if wasDeparted && !m.departed() && !m.linked {
 		c.selection.renewConnect(m.Owner)
 	}
+
+	// The state of a tentative member comes from a record. That must not reset stateSince and failedDials, which limit how
+	// long it stays tentative. Nor may invented members fill the history and the log by leaving.
 	if !m.verified {
-		return // the state comes from a record, which must not reset stateSince and failedDials: they limit how long a member stays tentative
+		return
 	}
 	m.stateSince = c.view.sinceStart(now)
 	if wasDeparted {
 		m.failedDials = 0 // the member has returned, and may be reachable again
 	}
-	c.history.recordJudgement(now, m, before)
+
+	if before.isNotable() || s.isNotable() {
+		c.history.add(m, c.view.judgement(now, m))
+		if c.cfg.ReportStates {
+			c.net.emit(StateChanged{Key: m.Owner, State: m.publicState(), Silent: m.stateSince - m.lastHeard})
+		}
+	}
+
 	if m.departed() != wasDeparted {
 		c.selection.selectSoon(now)
 		c.aggregate.revertFlow(now, m.Owner)

@@ -84,7 +84,7 @@ func (l *liveMembership) peerStarted(w *world, p *peer) {
 		Self: p.key, Sign: unsigned, Incarnation: d.incarnation, Info: p.info(w),
 		MaxMembers: max(16<<10, 2*len(w.peers)),
 		KeepFirst:  w.plan.Settings.KeepFirst, KeepNear: w.plan.Settings.KeepNear,
-		Active: w.plan.Settings.Neighbours, FullMeshMax: 2 * w.plan.Settings.Neighbours, Drain: true,
+		Active: w.plan.Settings.Neighbours, FullMeshMax: 2 * w.plan.Settings.Neighbours, Drain: true, ReportStates: true,
 		Permissioned: w.plan.IsRestricted(),
 	}
 	for _, orderer := range w.peers[:w.plan.Orderers] {
@@ -296,6 +296,10 @@ func (l *liveMembership) applyEffects(w *world, p *peer) bool {
 			delete(d.targets, q.number)
 			if f := p.flow(q.number); f != nil && f.dialled {
 				w.disconnect(p, q)
+			}
+		case membership.StateChanged:
+			if q := l.byKey[x.Key]; q != nil {
+				p.setDead(q, x.State == membership.Dead)
 			}
 		case membership.Persist:
 			d.incarnation = x.Incarnation

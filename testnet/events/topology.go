@@ -101,12 +101,14 @@ func (w *world) checkLinks() {
 			switch passes := w.passes(a, f.to); {
 			case passes && wasDead:
 				delete(w.deadLinks, k)
+				w.setStaticVerdict(k, false)
 				outage := time.Duration(w.now - diedAt)
 				w.recoverFromOutage(f, outage)
 				w.recoverFromOutage(f.to.flow(a.number), outage)
 			case !passes && !wasDead:
 				w.deadLinks[k] = w.now
 				w.after(idleTimeout, handlerFunc(func(w *world) { w.expire(k) }))
+				w.awaitStaticVerdict(k)
 			}
 		}
 	}

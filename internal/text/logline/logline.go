@@ -19,3 +19,12 @@ const (
 	PullAnswered     = "pull answered"
 	PullFoundNothing = "pull found nothing"
 )
+
+// The lines about members' states. The attribute "peer" is the member's ID.
+const (
+	MemberSuspect  = "member is suspect"
+	MemberDead     = "member is dead"
+	MemberLeft     = "member has left"
+	MemberBack     = "member is back"
+	MembersChanged = "more members have changed" // counts the changes that have no lines of their own
+)

@@ -32,7 +32,7 @@ func testnetCommand() *cobra.Command {
 		testnetUp(), testnetStatus(), testnetSubmit(), testnetLoad(), testnetWatch(), testnetLogs(),
 		testnetAdd(), testnetKill(), testnetStop(), testnetStart(), testnetPause(), testnetResume(),
 		testnetCut(), testnetLink(), testnetHeal(),
-		testnetReport(), testnetCheck(), testnetDown(),
+		testnetStory(), testnetReport(), testnetCheck(), testnetDown(),
 		labCommand("run", "run", "--world", "processes"))
 	cmd.Long = `Run networks of peer processes on the loopback interface. The peers are numbered from 0,
 and peer 0 is the orderer, unless up --orderers makes more of the first peers orderers. The

@@ -1,0 +1,136 @@
+package story
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/block"
+	"grapevine/internal/text/actionlog"
+	"grapevine/testnet/local"
+)
+
+func at(ms int) time.Time { return time.Unix(1_000_000, 0).Add(time.Duration(ms) * time.Millisecond) }
+
+func line(ms int, message, attrs string) string {
+	return fmt.Sprintf(`{"time":%q,"level":"INFO","msg":%q,%s}`+"\n", at(ms).Format(time.RFC3339Nano), message, attrs)
+}
+
+// ours begins the attributes of a gossip line about the tests' block.
+const ours = `"height":5,"id":"ab000000",`
+
+func accepted(ms int, via, from string, hop int) string {
+	const attrs = `"height":5,"id":"%s","txs":1,"via":%q,"from":%q,"hop":%d,"latency":%d`
+	return line(ms, "block accepted", fmt.Sprintf(attrs, block.ID{0xab}, via, from, hop, int64(ms)*1e6))
+}
+
+// wantStory compares the story of block 5, from the count of peers on. The peers have the IDs p0, p1 and so on.
+func wantStory(t *testing.T, logs []string, actions []actionlog.Action, want string) {
+	t.Helper()
+	var peers []local.Peer
+	for i, log := range logs {
+		p := local.Peer{Index: i, ID: fmt.Sprint("p", i), Home: t.TempDir()}
+		peers = append(peers, p)
+		if err := os.WriteFile(p.Log(), []byte(log), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	for _, a := range actions {
+		if err := actionlog.Record(dir, a); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	s, err := Read(dir, peers, 5)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	if err := s.Write(&out); err != nil {
+		t.Fatal(err)
+	}
+
+	_, got, _ := strings.Cut(out.String(), "has reached ")
+	if got != want+"\n" {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+func TestStoryNamesThePullThatRepairedAMiss(t *testing.T) {
+	start := line(-900, "node started", `"log_gossip":true`)
+	wantStory(t, []string{
+		start + line(-500, "block pushed", `"height":5,"id":"0f000000","to":["p3"]`) + // a proposal that has lost
+			line(1, "block pushed", ours+`"to":["p2","p1"]`) +
+			strings.Replace(accepted(2, "own", "", 0), `"latency":2000000`, `"latency":0`, 1), // written late
+		start + line(50, "block pushed", ours+`"to":["p2","p4","p5"]`) + accepted(51, "push", "p0", 0),
+		start + accepted(55, "push", "p0", 0) + line(100, "duplicate push", ours+`"from":"p1"`) +
+			"panic: no JSON\n" + line(900, "node started", `"log_gossip":false`) + accepted(990, "pull", "p1", 1),
+		start + line(300, "pull sent", `"to":"p1","reason":"gap","tip":4,"known":[6,7]`) +
+			line(310, "pull sent", `"to":"p2","reason":"periodic","tip":4,"known":[6,7]`) +
+			line(400, "pull answered", ours+`"from":"p1"`) +
+			line(410, "pull answered", ours+`"from":"p2","duplicate":true`) + accepted(420, "pull", "p1", 1),
+		start,
+		start + accepted(70, "catch-up", "p2", 0),
+	}, nil, `5 of 6 peers
+PEER          VIA       ACCEPTED  PUSHED  TO     DUPLICATES FROM
+peer 0        own       2 ms      1 ms    1 2
+├─ peer 1     push      51 ms     50 ms   2 4 5
+│  └─ peer 3  pull      420 ms
+└─ peer 2     push      55 ms                    1
+   └─ peer 5  catch-up  70 ms
+Push missed peer 3: nobody chose it. Its pull for a gap at 300 ms (tip 4, known 6 7) brought the block.
+Push missed peer 4, although peer 1 chose it. Its log lacks the block.
+Peer 5 was chosen by peer 1. Catch-up came first.`)
+}
+
+func TestStoryExplainsAbsencesWithoutTheGossipLog(t *testing.T) {
+	wantStory(t, []string{
+		accepted(2, "own", "", 0),
+		accepted(21_000, "catch-up", "p0", 0),
+		"",
+		accepted(3100, "push", "p0", 0),
+		accepted(500, "pull", "p0", 0),
+		"",
+	}, []actionlog.Action{
+		{Time: at(-90), Kind: actionlog.Cut, Peers: []int{1}, Sides: [][]int{{0, 2, 3, 4}, {1}}},
+		{Time: at(-80), Kind: actionlog.Kill, Peers: []int{2, 4}},
+		{Time: at(-70), Kind: actionlog.Start, Peers: []int{4}},
+		{Time: at(-60), Kind: actionlog.Pause, Peers: []int{3}},
+		{Time: at(3000), Kind: actionlog.Resume, Peers: []int{3}},
+		{Time: at(20_000), Kind: actionlog.Heal, Peers: []int{1}, Sides: [][]int{{0, 1, 2, 3, 4}}},
+		{Time: at(30_000), Kind: actionlog.Add, Peers: []int{5}},
+	}, `4 of 6 peers
+PEER       VIA       ACCEPTED
+peer 0     own       2 ms
+├─ peer 4  pull      500 ms
+├─ peer 3  push      3100 ms
+└─ peer 1  catch-up  21.0 s
+Push missed peer 1: it was cut off until 20.0 s. Catch-up brought the block.
+Push missed peer 2: it was down. Its log lacks the block.
+Peer 3 was paused until 3000 ms, and got the push late.
+Push missed peer 4. A pull brought the block.
+Push missed peer 5: it was not a member until 30.0 s. Its log lacks the block.
+`+withoutGossip)
+}
+
+// Peers 0 and 2 were killed between their push and their acceptance.
+func TestStoryShowsCyclesAndForks(t *testing.T) {
+	wantStory(t, []string{
+		accepted(900, "catch-up", "p1", 0),
+		accepted(50, "push", "p0", 0),
+		accepted(800, "catch-up", "p3", 0),
+		accepted(100, "push", "p2", 1),
+		strings.Replace(accepted(60, "push", "p0", 0), "ab00", "cd00", 1),
+	}, nil, `4 of 5 peers
+PEER       VIA              ACCEPTED
+peer 0     catch-up from 1  900 ms
+└─ peer 1  push             50 ms
+peer 2     catch-up from 3  800 ms
+└─ peer 3  push             100 ms
+Push missed peer 2. Catch-up brought the block.
+Push missed peer 4. It has accepted ANOTHER block, cd000000: see peer testnet report.
+`+withoutGossip)
+}

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"grapevine/cmd/internal/cli"
+	"grapevine/internal/test/testkit"
+	"grapevine/testnet/local"
+)
+
+func TestStoryFindsABlockByHeightOrID(t *testing.T) {
+	testkit.Slow(t)
+	n := newTestnet(t, 2, "--log-gossip", "--mode", "pull", "--pull-every", "100ms", "--catchup=false")
+	n.do(t, "story").Want(t, cli.ExitNotFound, "submit")
+
+	address := testkit.Must(local.Open(n.dir)).Peers[1].API
+	submitted := peer(t, "tx", "submit", "hello", "--wait", "--api", address).Want(t, cli.ExitOK)
+	tx := regexp.MustCompile(`[0-9a-f]{64}`).FindString(submitted.Out)
+	testkit.Wait(t, "both logs have the block", func() bool { return strings.Contains(n.do(t, "story").Out, "2 of 2 peers") })
+
+	told := n.do(t, "story", tx).Want(t, cli.ExitOK, "block 1 ", "└─ peer 1", "nobody chose it", "(tip 0)")
+	blockID := regexp.MustCompile(`[0-9a-f]{8}`).FindString(told.Out)
+	n.do(t, "story", "12345678").Want(t, cli.ExitNotFound, "the ID 12345678")
+
+	n.do(t, "down").Want(t, cli.ExitOK)
+	n.do(t, "story", blockID).Want(t, cli.ExitOK, "block 1 ")
+	n.do(t, "story", "1", "-o", "json").Want(t, cli.ExitOK, `"via":"pull"`, `"missed":true`)
+	n.do(t, "story", "2").Want(t, cli.ExitNotFound, "end at block 1")
+	n.do(t, "story", "0").Want(t, cli.ExitUsage, "a height from 1")
+	n.do(t, "story", tx).Want(t, cli.ExitUnreachable, "peer testnet up")
+}

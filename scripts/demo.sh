@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # The main job, once, on this machine: builds, starts a testnet of real peers with four
-# orderers, submits every line of a file through peers chosen at random, and shows how
-# each block spreads. In the middle it kills the leader of the orderers, and goes on.
-# Then it cuts a peer off, heals the cut, checks that all ledgers agree and hold every
-# line exactly once, and shows which blocks came by push, by pull and by catch-up.
+# orderers, submits every line of a file through peers chosen at random, and tells how
+# one block has spread. In the middle it kills the leader of the orderers, and goes on.
+# Then it cuts a peer off, heals the cut, and checks that all ledgers agree and hold every
+# line exactly once. The output fits on two screens.
 set -euo pipefail
 here=$PWD
 cd "$(dirname "$0")/.."
@@ -86,7 +86,6 @@ finish() {
 	if $up && ((code >= 130)); then # interrupted
 		"$peer" testnet down --dir "$dir" >/dev/null && { $starting || echo 'interrupted, all stopped' >&2; }
 	elif $up && ! { $keep && ((code == 0)); }; then
-		say 'stopping the network'
 		"$peer" testnet down --dir "$dir" || ((code)) || code=1
 	fi
 	if [[ -n $temporary ]]; then
@@ -102,12 +101,12 @@ say "starting $(count "$peers" peer) on this machine"
 started=$SECONDS
 small=$((lines / 20 > 25 ? lines / 20 : 25)) # transactions a block, so that there are some to watch
 # With the default fan-out, push alone would reach every peer of so small a network.
-settings=(--block-max-txs "$small" --latency 10ms --fanout 2)
+settings=(--block-max-txs "$small" --latency 10ms --fanout 2 --log-gossip)
 ((peers < 4)) || settings+=(--orderers 4)
 [[ -n $fresh || ! -f $dir/testnet.json ]] || settings=() # it has its own
 [[ -z $ordering ]] || settings+=(--ordering "$ordering")
 up=true starting=true # from here on there may be processes; while it starts them peer says how that ends
-"$peer" testnet up -n "$peers" --dir "$dir" $fresh ${settings[@]+"${settings[@]}"} || {
+"$peer" testnet up -n "$peers" --dir "$dir" $fresh ${settings[@]+"${settings[@]}"} >/dev/null || {
 	code=$?
 	up=false # it leaves none when it fails
 	exit "$code"
@@ -115,60 +114,76 @@ up=true starting=true # from here on there may be processes; while it starts the
 starting=false
 [[ ${settings[*]-} != *--fanout* ]] || echo 'The fan-out is only 2, so that push misses some peers, and pull has to repair that.'
 
+net() { "$peer" testnet "$@" --dir "$dir"; }
+
 # status prints a number of the network's status.
-status() { "$peer" testnet status --dir "$dir" -o json | sed -n "s/.*\"$1\": *\([0-9]*\).*/\1/p"; }
+status() { net status -o json | sed -n "s/.*\"$1\": *\([0-9]*\).*/\1/p"; }
+
+# tell prints the story of a recent block: of one that push has not brought to all, if there is one.
+tell() {
+	local height story
+	for height in $(net logs --tail 200 | sed -n 's/.*block accepted  height=\([0-9]*\) .*via=pull.*/\1/p' | sort -nu); do
+		story=$(net story "$height")
+		[[ $story != *'nobody chose it'* ]] || break
+	done
+	echo "${story:-$(net story)}"
+}
+
+# since_cut PEER prints a peer's log from the last cut on.
+since_cut() { net logs "$1" | awk '/>>> cut / { n = 0 } { line[n++] = $0 } END { for (i = 0; i < n; i++) print line[i] }'; }
+
+# logged PEER TEXT prints the lines with a text that a peer's log has since the cut. It waits for one for up to 15 s.
+logged() {
+	local deadline=$((SECONDS + 15))
+	until since_cut "$1" | grep -F "$2"; do
+		((SECONDS < deadline)) || return 0
+		sleep 0.5
+	done
+}
 
 killed=''
 if (($(status orderers) > 1 && lines > 1)); then
 	# The line of the file with which its first half ends; empty lines do not count.
 	half=$(LC_ALL=C grep -an $'[^\r]' -- "$file" | sed -n "$((lines / 2))p" | cut -d: -f1)
-	say "submitting the first half of the $lines lines of $file, and watching the blocks spread"
-	head -n "$half" -- "$file" | "$peer" testnet submit - --dir "$dir" --watch
+	say "submitting the first half of the $lines lines of $file, and following one block"
+	head -n "$half" -- "$file" | net submit - --wait
+	tell
 
-	say 'killing the leader, which makes the blocks'
-	killed=$("$peer" testnet kill leader --dir "$dir")
+	say 'killing the leader, which makes the blocks, and submitting the second half'
+	killed=$(net kill leader)
 	echo "$killed"
 	killed=${killed//[^0-9]/}
-
-	say 'submitting the second half: its blocks come as soon as the other orderers have replaced the leader'
-	tail -n "+$((half + 1))" -- "$file" | "$peer" testnet submit - --dir "$dir" --watch
-
-	say 'another orderer leads'
-	"$peer" testnet status --dir "$dir"
+	tail -n "+$((half + 1))" -- "$file" | net submit - --wait
+	net story -o json | sed -n 's/.*"producer":\([0-9]*\).*/The other orderers have replaced it: peer \1 has made the last block./p'
+	net start "$killed"
 else
-	say "submitting the $(count "$lines" line) of $file, and watching the blocks spread"
-	"$peer" testnet submit "$file" --dir "$dir" --watch
-fi
-
-say 'how each block spread'
-"$peer" testnet report --dir "$dir"
-
-if [[ -n $killed ]]; then
-	say "starting peer $killed again, which fetches what it has missed"
-	"$peer" testnet start "$killed" --dir "$dir"
+	say "submitting the $(count "$lines" line) of $file, and following one block"
+	net submit "$file" --wait
+	tell
 fi
 
 # An existing testnet may have no links. The chain must go on without the peer, so it is not the leader.
-cut=''
 if ((peers > 1)) && [[ -d $dir/testnet-links ]]; then
 	cut=$((peers - 1))
 	((peers > 4)) || cut=${killed:-$cut}
-	say "cutting peer $cut off, while the others commit random transactions for five seconds"
-	"$peer" testnet cut "$cut" --dir "$dir"
-	"$peer" testnet load --rate 20 --duration 5s --through "$(((cut + 1) % peers))" --dir "$dir" >/dev/null
-	"$peer" testnet status --dir "$dir" | grep -Ev '^(link of|partition:)'
+	witness=$(((cut + 1) % peers))
 
-	say 'healing the cut'
-	"$peer" testnet heal "$cut" --dir "$dir"
+	say "cutting peer $cut off, while the others commit random transactions"
+	net cut "$cut" >/dev/null
+	logged "$witness" '>>> cut '
+	net load --rate 10 --duration 8s --through "$witness" >/dev/null
+	logged "$witness" "member is dead  peer=peer-$cut "
+
+	net heal "$cut" >/dev/null
+	logged "$witness" '>>> heal '
+	logged "$witness" "member is back  peer=peer-$cut "
 fi
 
 say "checking that all ledgers agree and hold every line of $file exactly once"
-"$peer" testnet check "$file" --dir "$dir"
+net check "$file"
 
-if [[ -n $cut ]]; then
-	say "how the blocks came: push spreads them, pull fills small gaps, and catch-up long ones"
-	"$peer" testnet report --by-peer --dir "$dir"
-fi
+say 'how the blocks came: push spreads them, pull fills small gaps, and catch-up long ones'
+net report --by-peer
 
 if $keep; then
 	api=$("$peer" testnet status --dir "$dir" -o json | sed -n 's/.*"api": *"\([^"]*\)".*/\1/p' | head -1)
@@ -178,6 +193,7 @@ if $keep; then
   $peer testnet load --rate 20 --duration 10m --dir $dir
   $peer testnet status --dir $dir
   $peer testnet watch --dir $dir
+  $peer testnet story --dir $dir
   $peer testnet kill $((peers - 1)) --dir $dir
   $peer testnet start $((peers - 1)) --dir $dir
   $peer testnet cut leader --dir $dir

@@ -292,7 +292,7 @@ func (h *Host) linkEnded(now time.Time, l *link) {
 	}
 	switch {
 	case !l.upSince.IsZero():
-		h.log.Info("neighbour down", "peer", l.peer, "cause", causeText(cause))
+		h.log.Info("neighbour down", "peer", l.peer, "cause", l.endText())
 	case l.outbound():
 		if helloReceived {
 			h.members.Reached(now, l.key(), l.conn.RemoteMultiaddr().String())
@@ -304,7 +304,7 @@ func (h *Host) linkEnded(now time.Time, l *link) {
 		}
 		fallthrough
 	default:
-		h.log.Debug("connection ended", "peer", l.peer, "cause", causeText(cause))
+		h.log.Debug("connection ended", "peer", l.peer, "cause", l.endText())
 	}
 }
 
@@ -328,14 +328,6 @@ func (h *Host) checkTopic(now time.Time) {
 			l.fail(errors.New("GossipSub does not reach the peer"))
 		}
 	}
-}
-
-// causeText describes why a link has ended. A nil error means that this host has closed the link.
-func causeText(err error) string {
-	if err == nil {
-		return "our decision"
-	}
-	return err.Error()
 }
 
 // apply carries out a pairing's effects.

@@ -46,7 +46,10 @@ func (m *memberLog) add(now time.Time, log *slog.Logger, e membership.StateChang
 	if e.State == membership.Suspect || e.State == membership.Dead {
 		attrs = append(attrs, "after", e.Silent.Round(100*time.Millisecond))
 	}
-	log.Info(memberMessages[e.State], append(attrs, "members", members)...)
+	if e.State != membership.Suspect { // a suspect still counts
+		attrs = append(attrs, "members", members)
+	}
+	log.Info(memberMessages[e.State], attrs...)
 }
 
 // tick ends the window if it is due, and logs its summary.

@@ -43,6 +43,6 @@ func (h *Host) noteGateRefusal(l *link, cause error) {
 // logNoHello logs that a bootstrap peer has closed the connection before its Hello.
 func (h *Host) logNoHello(l *link, cause error) {
 	if h.addrs.isBootstrap(l.remote()) && h.dials.shouldLog(l.remote()) {
-		h.log.Warn("cannot connect", "peer", l.peer, "addr", l.conn.RemoteMultiaddr().String(), "err", noHelloReason(cause), "cause", causeText(cause), "own", h.ID())
+		h.log.Warn("cannot connect", "peer", l.peer, "addr", l.conn.RemoteMultiaddr().String(), "err", noHelloReason(cause), "cause", l.endText(), "own", h.ID())
 	}
 }

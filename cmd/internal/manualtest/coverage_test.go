@@ -25,7 +25,7 @@ var notRun = map[string]string{
 	"docs/ansible.md":              "No test runs these commands as written, because",
 }
 
-var runLine = regexp.MustCompile(`(?m)^\t?(?:run|follow|observe) (\S+ \d+)$`)
+var runLine = regexp.MustCompile(`(?m)^\t?(?:run|follow|observe) (\S+ \d+)(?: >block\.out)?$`)
 
 // TestEveryCommandBlockIsRun lists the shell blocks of the manual (with -v), each with the test that runs it or the reason why none does.
 func TestEveryCommandBlockIsRun(t *testing.T) {

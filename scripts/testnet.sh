@@ -25,6 +25,7 @@ Usage: scripts/testnet.sh COMMAND [FLAGS]
   cut PEER…                 with links: cut peers off, or split the network
   link [PEER…] FLAGS        with links: set latency, jitter, bandwidth or loss
   heal [PEER…]              undo cut and link
+  story HEIGHT | TX         who got one block from whom, how and when
   report                    how each block spread; whether the ledgers agree
   check [FILE] [--acknowledged]
   down [--remove]           end every process

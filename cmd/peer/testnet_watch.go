@@ -15,9 +15,10 @@ func testnetWatch() *cobra.Command {
 		Use:   "watch",
 		Short: "Follow the merged logs of all peers",
 		Long: `Follow the merged logs of all peers, until interrupted. The command prints a line when a
-peer accepts a block, all warnings and errors, and after >>> what commands do to the
-testnet. Above ten blocks a second, one line summarizes each second: the heights, how long
-the blocks took to the peers, and how many arrived in each way.`,
+peer accepts a block or finds a member dead or back, all warnings and errors, and after >>>
+what commands do to the testnet. Above ten blocks a second, one line summarizes each
+second: the heights, how long the blocks took to the peers, and how many arrived in each
+way. The lines of --log-gossip need --all.`,
 		Example: "  peer testnet watch\n  peer testnet watch --all --from-start",
 		Args:    cobra.NoArgs,
 	}

@@ -15,6 +15,7 @@ import (
 	"grapevine/cmd/peer/internal/blocklog"
 	"grapevine/dissemination/arrival"
 	"grapevine/internal/text/actionlog"
+	"grapevine/internal/text/logline"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
@@ -29,7 +30,7 @@ const (
 type Config struct {
 	Out       io.Writer
 	Paint     Painter
-	All       bool // print every line, not only blocks, warnings and errors, and summarize none
+	All       bool // print every line, not only blocks, members' deaths and returns, warnings and errors, and summarize none
 	FromStart bool // also print the lines that the logs already have
 	// Width is the width of the terminal; 0: unlimited. Below fullWidth, lines about blocks omit
 	// the fields that peer testnet report also shows. The lines then fit into 80 characters, for up to
@@ -152,7 +153,7 @@ func (w *Watcher) format(e *entry) string {
 		return paint.head(e) + w.fact(e.Fact)
 	case e.isSevere():
 		return paint.head(e) + paint(red, e.Level) + " " + e.message(w.logs.numbers)
-	case w.cfg.All:
+	case w.cfg.All, e.Msg == logline.MemberDead, e.Msg == logline.MemberBack:
 		return paint.head(e) + e.message(w.logs.numbers)
 	}
 	return ""

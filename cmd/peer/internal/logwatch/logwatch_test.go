@@ -11,6 +11,7 @@ import (
 	"grapevine/dissemination/arrival"
 	"grapevine/internal/test/testkit"
 	"grapevine/internal/text/actionlog"
+	"grapevine/internal/text/logline"
 	"grapevine/testnet/report"
 )
 
@@ -72,5 +73,15 @@ func TestFrequentBlocksAreSummarized(t *testing.T) {
 	}
 	if got := watch(true); len(got) != 201 {
 		t.Errorf("%d lines of all 201", len(got))
+	}
+}
+
+func TestDeathsAndReturnsOfMembersAreWatched(t *testing.T) {
+	w := Watcher{cfg: Config{Paint: plain}}
+	for message, isShown := range map[string]bool{logline.MemberDead: true, logline.MemberBack: true, logline.MemberSuspect: false} {
+		got := w.format(&entry{Line: report.Line{Level: "INFO", Msg: message}})
+		if strings.Contains(got, message) != isShown {
+			t.Errorf("%q is shown as %q", message, got)
+		}
 	}
 }

@@ -123,3 +123,43 @@ func TestDisconnectedPeersAreForgotten(t *testing.T) {
 		t.Errorf("%d peers that are not members are still known, want none", len(c.view.reported))
 	}
 }
+
+// A peer that catches up accepts more blocks between two reports than fit into one.
+func TestCatchUpIsReportedUpToItsLimit(t *testing.T) {
+	for _, blocks := range []int{1000, maxBehind + 1000} {
+		n := mesh(t, 2)
+		watcher, laggard := n.ids[0], n.ids[1]
+		n.cores[watcher].Announced(uint64(blocks))
+		n.cores[watcher].Watch(n.now, true)
+		n.play(time.Second)
+
+		for i := range blocks {
+			n.accept(laggard, uint64(i+1), time.Second)
+		}
+		n.play(5 * time.Second)
+
+		if got, want := len(n.heard[watcher]), min(blocks, maxBehind); got != want {
+			t.Errorf("%d of %d arrivals were reported, want %d", got, blocks, want)
+		}
+		n.wantNoCharge()
+	}
+}
+
+func TestNewObserverGetsLessHistoryInLargerNetworks(t *testing.T) {
+	for members, want := range map[int]int{7: 256, 64: 128, 1000: 32} {
+		n := mesh(t, 2)
+		watcher, other := n.ids[0], n.ids[1]
+		n.cores[other].SetMembers(members)
+		for height := range uint64(300) {
+			n.accept(other, height+1, time.Second)
+		}
+
+		n.cores[watcher].Announced(300)
+		n.cores[watcher].Watch(n.now, true)
+		n.play(time.Second)
+
+		if got := len(n.heard[watcher]); got != want {
+			t.Errorf("one of %d members reports %d past arrivals, want %d", members, got, want)
+		}
+	}
+}

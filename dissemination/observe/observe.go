@@ -52,12 +52,10 @@ const (
 	// linger is the maximum time for which a subscription lasts after the last viewer has left, so that reloading the
 	// page seldom ends the subscription.
 	linger = 10 * time.Second
-	// initialReports is the number of past arrivals that a peer reports to a new observer, so that the observer's page
-	// is not empty at first.
-	initialReports = 32
-	// maxOwnArrivals is the number of own arrivals that are kept. Only a peer that catches up accepts more blocks
-	// within reportInterval.
-	maxOwnArrivals = message.MaxArrivals
+	// A new observer gets past arrivals, so that its page is not empty at first: about initialTotal from all peers
+	// together, but from each at least minInitial, and at most one message.
+	initialTotal = 8192
+	minInitial   = 32
 )
 
 // Core is one peer's protocol state: its own subscription, and the subscriptions of other peers.

@@ -161,8 +161,8 @@ func TestNeighboursAreObserved(t *testing.T) {
 	watcher := n.ids[1]
 	n.cores[watcher].Watch(n.now, true)
 	n.play(time.Second)
-	if got := len(n.heard[watcher]); got != 4*initialReports {
-		t.Errorf("a new observer gets %d arrivals, want the last %d of each neighbour", got, initialReports)
+	if got := len(n.heard[watcher]); got != 4*100 {
+		t.Errorf("a new observer gets %d arrivals, want all 100 of each neighbour", got)
 	}
 	n.heard[watcher], n.count, n.bytes = nil, map[wire.PeerID]int{}, 0
 	const blocks = 200

@@ -50,9 +50,25 @@ func (c *Core) Accepted(now time.Time, a arrival.Accepted) {
 		x.From = message.ShortPeerID(a.From)
 	}
 	c.own = append(c.own, ownArrival{x, now.Add(-a.Latency)})
-	c.own = slices.Delete(c.own, 0, max(len(c.own)-maxOwnArrivals, 0))
+	c.own = c.own[max(len(c.own)-c.maxOwnArrivals(now), 0):]
 	c.ownCount++
 	c.scheduleReport(now)
+}
+
+// maxOwnArrivals returns how many of its arrivals the peer keeps. Catch-up accepts blocks faster than reports can carry
+// them, so an observed peer keeps as many as an observer accepts.
+func (c *Core) maxOwnArrivals(now time.Time) int {
+	isObserved := slices.ContainsFunc(c.observers, func(o *observer) bool { return o.isActive(now) })
+	if isObserved {
+		return maxBehind
+	}
+	return message.MaxArrivals
+}
+
+// initialReports returns how many past arrivals the peer reports to a new observer.
+func (c *Core) initialReports() int {
+	share := initialTotal / max(c.members, len(c.neighbours)+1)
+	return min(max(share, minInitial), message.MaxArrivals, len(c.own))
 }
 
 // scheduleReport schedules the next reports, if there are observers.
@@ -72,7 +88,7 @@ func (c *Core) OnObserve(now time.Time, from wire.PeerID, m *message.Observe) {
 	i := slices.IndexFunc(c.observers, func(o *observer) bool { return o.id == m.Observer })
 	if i < 0 {
 		if !m.End && c.hasRoom(from, m.Hop) && c.verifyRenewal(from, m) {
-			o := &observer{id: m.Observer, nextArrival: c.ownCount - min(initialReports, len(c.own))}
+			o := &observer{id: m.Observer, nextArrival: c.ownCount - c.initialReports()}
 			c.observers = append(c.observers, o)
 			c.renew(now, from, o, m)
 		}
@@ -187,22 +203,30 @@ func (c *Core) sendReports(now time.Time) {
 		if o.via == "" || !o.isActive(now) {
 			continue
 		}
-		var list []message.Arrived
-		unreported := min(c.ownCount-o.nextArrival, len(c.own)) // own keeps only the last arrivals
-		for _, x := range c.own[len(c.own)-unreported:] {
-			list = append(list, x.Arrived)
-		}
-		o.nextArrival = c.ownCount
+
+		list := c.takeUnreported(o)
 		n := min(len(o.forwarded), message.MaxArrivals-len(list)) // as many as still fit
 		list = append(list, o.forwarded[:n]...)
 		o.forwarded = o.forwarded[n:]
-		if len(o.forwarded) > 0 {
+		if len(o.forwarded) > 0 || o.nextArrival < c.ownCount {
 			c.scheduleReport(now)
 		}
 		if pooled := o.takePooled(now); len(list)+len(pooled) > 0 {
 			c.effects.Send(o.via, &message.Arrivals{Observer: o.id, List: list, Pooled: pooled})
 		}
 	}
+}
+
+// takeUnreported returns the oldest own arrivals that an observer lacks, as many as fit into a message.
+func (c *Core) takeUnreported(o *observer) (list []message.Arrived) {
+	oldest := c.ownCount - len(c.own) // own keeps only the last arrivals
+	o.nextArrival = max(o.nextArrival, oldest)
+
+	for o.nextArrival < c.ownCount && len(list) < message.MaxArrivals {
+		list = append(list, c.own[o.nextArrival-oldest].Arrived)
+		o.nextArrival++
+	}
+	return list
 }
 
 // maxForwarded is the maximum number of arrivals that wait to be forwarded to an observer: the reports of one second.

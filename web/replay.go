@@ -33,12 +33,23 @@ type Run struct {
 	// Curve is the distribution of the latency over all blocks. Each pair has a time since the creation of a block in
 	// milliseconds, and the share of the peers that a block has reached by that time.
 	Curve [][2]float64 `json:"curve"`
+	// Events are marked between the blocks. They are in the order of time.
+	Events []Event `json:"events,omitempty"`
+	// NoChain says that a peer may have a block without those before it, as with GossipSub.
+	NoChain bool `json:"no_chain,omitempty"`
+}
+
+// Event is something that was done to a recorded network.
+type Event struct {
+	At   float64 `json:"at"`   // in milliseconds
+	Text string  `json:"text"` // a few words, such as "cut 5, 6"
 }
 
 // Peer is a peer of a recorded network.
 type Peer struct {
-	Name string       `json:"name"`
-	Away [][2]float64 `json:"away"` // the periods in which the peer did not run: start and end in milliseconds
+	Name  string       `json:"name"`
+	Away  [][2]float64 `json:"away"`            // the periods in which the peer did not run or was cut off: start and end in milliseconds
+	Joins float64      `json:"joins,omitempty"` // when it became a member, in milliseconds; 0: it was one from the start
 }
 
 // Block is a block of a recorded network.

@@ -17,10 +17,13 @@
 //	key.js                 the private key of the browser, which signs the transactions; the node does not sign them
 //	tree.js                the tree of the peers by which a block spread
 //	line.js                the time line of a block
+//	cells.js               the states of the cells in the grid of peers by heights
+//	gridcanvas.js          paints those cells
+//	gridframe.js           the geometry and the labels of the grid
 //	dom.js                 helper functions for the DOM, with tables that keep the focus when they are updated
 //	pages.js               tables with several pages
 //	format.js              numbers and times as text
-//	network.js blocks.js block.js peers.js transaction.js search.js compare.js
+//	network.js grid.js blocks.js block.js peers.js transaction.js search.js compare.js
 //	                       one view or part of the page each, drawn from the model
 //
 // The page shows texts from members and clients only as text, never as HTML.

@@ -4,20 +4,26 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"math"
 	"os"
 	"slices"
 	"time"
 
+	"grapevine/internal/api/timeline"
+	"grapevine/internal/text/actionlog"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 	"grapevine/web"
 )
 
 // writeReplay writes a web page that shows how the blocks in the logs spread.
-func writeReplay(file string, n *local.Network, facts []report.Fact) error {
+func writeReplay(file, dir string, n *local.Network, facts []report.Fact) error {
+	actions, err := actionlog.Read(dir)
+	if err != nil {
+		return err
+	}
+
 	var page bytes.Buffer
-	if err := replay(n, facts).Write(&page); err != nil {
+	if err := replay(n, facts, actions).Write(&page); err != nil {
 		return err
 	}
 	if err := os.WriteFile(file, page.Bytes(), 0o644); err != nil {
@@ -27,7 +33,7 @@ func writeReplay(file string, n *local.Network, facts []report.Fact) error {
 }
 
 // replay returns the data of the page. Times are relative to the creation of the first block.
-func replay(n *local.Network, facts []report.Fact) web.Replay {
+func replay(n *local.Network, facts []report.Fact, actions []actionlog.Action) web.Replay {
 	run := web.Run{Name: n.ChainID, Peers: []web.Peer{}, Blocks: []web.Block{}, Arrivals: []web.Arrival{}, Curve: [][2]float64{}}
 	numbers := map[string]int{} // by peer ID
 	for _, p := range n.Peers {
@@ -54,11 +60,24 @@ func replay(n *local.Network, facts []report.Fact) web.Replay {
 		}
 		run.Arrivals = append(run.Arrivals, web.Arrival{Block: last, Peer: f.Peer, Way: f.Via.String(), From: from, Hop: f.Hop, After: f.Latency})
 	}
+
+	timeline.Add(&run, shownActions(actions, facts))
 	addAway(&run, n)
 	return web.Replay{Title: fmt.Sprintf("%s: %d peers, %d blocks", n.ChainID, len(run.Peers), len(run.Blocks)), Runs: []web.Run{run}}
 }
 
-// addAway marks the peers that are down as away. The logs do not show when a process was killed, so a peer counts as away from
+// shownActions omits the stops that follow the last block, so that the replay of a stopped testnet does not end with all peers away.
+// The facts are sorted by height. Without any, a replay has no time at which to show actions.
+func shownActions(actions []actionlog.Action, facts []report.Fact) []actionlog.Action {
+	if len(facts) == 0 {
+		return nil
+	}
+
+	end := facts[len(facts)-1].Time
+	return slices.DeleteFunc(slices.Clone(actions), func(a actionlog.Action) bool { return a.Kind == actionlog.Stop && a.Time.After(end) })
+}
+
+// addAway marks the peers that are down as away. Nothing records when a process crashed by itself, so such a peer counts as away from
 // the arrival of its last block, and only if other peers have later blocks.
 func addAway(run *web.Run, n *local.Network) {
 	last := make([]web.Arrival, len(run.Peers)) // by peer: the last arrival
@@ -72,7 +91,7 @@ func addAway(run *web.Run, n *local.Network) {
 		}
 		if running, err := n.Peers[i].Process.Running(); err == nil && !running {
 			since := run.Blocks[a.Block].At + float64(a.After.Microseconds())/1000
-			run.Peers[i].Away = [][2]float64{{since, math.MaxInt64}} // until the end
+			timeline.SetAway(&run.Peers[i], since, true)
 		}
 	}
 }

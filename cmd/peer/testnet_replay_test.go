@@ -7,6 +7,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/text/actionlog"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
@@ -23,7 +24,7 @@ func TestReplayOfLogs(t *testing.T) {
 		fact(1, 1, arrival.Push, "a", 9*time.Millisecond), fact(1, 2, arrival.Push, "c", 12*time.Millisecond),
 		fact(2, 2, arrival.Push, "a", 8*time.Millisecond),
 		fact(3, 1, arrival.Push, "a", 10*time.Millisecond), // and is not there for the second: none of these peers runs
-	})
+	}, nil)
 	run := r.Runs[0]
 	if r.Title != "one: 4 peers, 2 blocks" || run.Start != begun.Add(time.Second).UnixMilli() {
 		t.Errorf("%q begins at %d", r.Title, run.Start)
@@ -39,5 +40,20 @@ func TestReplayOfLogs(t *testing.T) {
 		if away := i == 3; away != (len(p.Away) == 1) || away && p.Away[0][0] != 10 {
 			t.Errorf("%s was away %v", p.Name, p.Away)
 		}
+	}
+}
+
+func TestReplayOmitsTheEndOfTheTestnet(t *testing.T) {
+	n := &local.Network{Peers: []local.Peer{{Index: 0}, {Index: 1}}}
+	at := func(ms int64) time.Time { return time.UnixMilli(1_900_000_000_000 + ms) }
+	facts := []report.Fact{{Height: 1, Via: arrival.Own, Time: at(0)}, {Height: 2, Via: arrival.Own, Time: at(20)}}
+	actions := []actionlog.Action{
+		{Time: at(10), Kind: actionlog.Stop, Peers: []int{1}},
+		{Time: at(30), Kind: actionlog.Stop, Peers: []int{0}},
+	}
+
+	run := replay(n, facts, actions).Runs[0]
+	if fmt.Sprint(run.Events) != "[{10 stop peer 1}]" || len(run.Peers[0].Away) != 0 || len(run.Peers[1].Away) != 1 {
+		t.Errorf("events %v, peers %v: want only the stop of peer 1", run.Events, run.Peers)
 	}
 }

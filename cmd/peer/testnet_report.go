@@ -72,7 +72,7 @@ func testnetReport() *cobra.Command {
 		r.Blocks = report.Merge(facts)
 
 		if page != "" {
-			if err := writeReplay(page, n.Network, facts); err != nil {
+			if err := writeReplay(page, *dir, n.Network, facts); err != nil {
 				return err
 			}
 		}

@@ -3,6 +3,7 @@
 //   - access: tokens, certificates and scopes
 //   - cause: the refusal's code for each error of a node
 //   - gateway: CometBFT's RPC
+//   - timeline: the events and absences in a replay of the web page
 //   - turns: when submissions get the processor
 //
 // This package is for contributors, and has no code of its own.

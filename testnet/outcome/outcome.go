@@ -42,7 +42,7 @@ type Outcome struct {
 	Standstill time.Duration
 	// Leaders has the peer that each fault of the leader affected, by the fault's index in the scenario.
 	Leaders map[int]int
-	// Events are those of the plan, if it has users' transactions. Leaders has the peers that they lack.
+	// Events are those of the plan. Leaders has the peers that they lack.
 	Events   []scenario.Event
 	Ordering string // see Row.Ordering
 	// Requests has the users' acknowledged transactions in order of time, and Refused is the number of the others.
@@ -151,10 +151,10 @@ type Drop struct {
 func New(plan *scenario.Plan, world, protocol string) *Outcome {
 	o := &Outcome{Protocol: protocol, World: world, Seed: plan.Seed, Peers: make([]Peer, len(plan.PeerPlans))}
 	o.Ordering = plan.OrderingProtocol()
+	o.Events = slices.Clone(plan.Events)
 	o.Loads = plan.TxLoads()
 	if len(o.Loads) > 0 {
 		o.LoadTime = o.Loads[0].For.D()
-		o.Events = slices.Clone(plan.Events)
 	}
 	if world != scenario.Processes {
 		o.LinkRate = plan.LinkRate()

@@ -48,7 +48,7 @@ type stay struct {
 
 // rejoins computes Row.Rejoins.
 func (o *Outcome) rejoins() (list []Rejoin) {
-	if len(o.Events) == 0 || o.NoChain {
+	if len(o.Events) == 0 || len(o.Loads) == 0 || o.NoChain {
 		return nil
 	}
 	first := o.firstDurable()

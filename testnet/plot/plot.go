@@ -36,6 +36,7 @@ import (
 	"gonum.org/v1/plot/vg/vgsvg"
 
 	"grapevine/block"
+	"grapevine/internal/api/timeline"
 	"grapevine/testnet/outcome"
 	"grapevine/web"
 )
@@ -290,12 +291,8 @@ func writeHTML(w io.Writer, d drawing) error {
 // toReplay converts a run and its latency curve for the page.
 func toReplay(o *outcome.Outcome, curve plotter.XYs) web.Run {
 	run := web.Run{Name: o.Protocol, Peers: make([]web.Peer, len(o.Peers)), Blocks: make([]web.Block, len(o.Blocks)), Arrivals: []web.Arrival{}, Curve: pairs(curve)}
-	for i, p := range o.Peers {
-		run.Peers[i].Name = fmt.Sprint("peer ", i)
-		for _, s := range p.Downtime {
-			run.Peers[i].Away = append(run.Peers[i].Away, [2]float64{micros(millis(s.From)), micros(millis(s.To))})
-		}
-	}
+	run.NoChain = o.NoChain
+
 	index := make(map[block.ID]int, len(o.Blocks))
 	for i, b := range o.Blocks {
 		index[b.ID] = i
@@ -304,6 +301,18 @@ func toReplay(o *outcome.Outcome, curve plotter.XYs) web.Run {
 	for _, a := range o.Arrivals {
 		if i, ok := index[a.ID]; ok {
 			run.Arrivals = append(run.Arrivals, web.Arrival{Block: i, Peer: a.Peer, Way: a.Via.String(), From: a.From, Hop: a.Hop, After: a.At - o.Blocks[i].At})
+		}
+	}
+
+	timeline.Add(&run, actions(o))
+	for i, p := range o.Peers {
+		peer := &run.Peers[i]
+		peer.Name = fmt.Sprint("peer ", i)
+		for _, s := range p.Downtime { // it may differ from the plan
+			span := [2]float64{micros(millis(s.From)), micros(millis(s.To))}
+			if !slices.Contains(peer.Away, span) {
+				peer.Away = append(peer.Away, span)
+			}
 		}
 	}
 	return run

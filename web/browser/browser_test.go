@@ -27,8 +27,8 @@ type testnet struct {
 	binary, dir string
 }
 
-// startTestnet starts a testnet without load.
-func startTestnet(t *testing.T, cfg local.Config) testnet {
+// prepareTestnet returns the program and the directory for a testnet that ends with the test.
+func prepareTestnet(t *testing.T) testnet {
 	t.Helper()
 	n := testnet{binary: filepath.Join(os.Getenv("CLITEST_PROGRAMS"), "peer"), dir: filepath.Join(t.TempDir(), "net")}
 	if _, err := os.Stat(n.binary); err != nil { // scripts/test.sh has not built it for the tests of several packages
@@ -38,6 +38,13 @@ func startTestnet(t *testing.T, cfg local.Config) testnet {
 		}
 	}
 	t.Cleanup(func() { local.Down(n.dir, 0) })
+	return n
+}
+
+// startTestnet starts a testnet without load.
+func startTestnet(t *testing.T, cfg local.Config) testnet {
+	t.Helper()
+	n := prepareTestnet(t)
 	var err error
 	cfg.Dir, cfg.Binary, cfg.Patience = n.dir, n.binary, patience
 	if n.Network, err = local.Up(t.Context(), cfg); err != nil {

@@ -1,7 +1,7 @@
 // One block: how it came to every peer.
 
 import { attribute, byId, keep, make, write, writeWords } from "./dom.js";
-import { NONE, bytes, count, duration, share, things } from "./format.js";
+import { NONE, byName, bytes, count, duration, share, things } from "./format.js";
 import { sample, timeLine } from "./line.js";
 import { WAYS } from "./model.js";
 import { Pages } from "./pages.js";
@@ -26,6 +26,7 @@ export class OneBlock {
 	#line = null;
 	#pointed = false;
 	#silent = 0; // peers that have the block, and have not told since when
+	#missing = ""; // which peers lack the block, in words
 	#arrivals;
 	#txPages;
 	#txs = { height: 0, list: [], note: "" };
@@ -66,6 +67,9 @@ export class OneBlock {
 	/** Height of the block that is shown; null: none. */
 	get height() { return this.#height || null; }
 
+	/** @returns {number | null} Height of the block that the reader has chosen; null: the view follows the chain. */
+	get chosen() { return this.#chosen; }
+
 	/** The newest block of which something is to be seen. */
 	#newest(now) {
 		const { top } = this.#model;
@@ -73,8 +77,7 @@ export class OneBlock {
 		for (let height = top; height > top - 500; height--) {
 			const block = this.#model.block(height);
 			if (!block?.seen) break;
-			const { on, of } = this.#model.reach(block);
-			if (on === of || block.time < now - YOUNG) return height;
+			if (this.#model.reach(block).awaited === 0 || block.time < now - YOUNG) return height;
 		}
 		return top;
 	}
@@ -90,10 +93,13 @@ export class OneBlock {
 		if (!block) return this.#drawNone();
 		write(byId("block-title"), `Block ${count(block.height)}`);
 		const reach = this.#model.reach(block);
-		write(byId("block-note"), `on ${share(reach)} live peers` + (block.times.length > 1 ? `, the last after ${duration(block.times.at(-1))}` : ""));
+		const last = reach.on < reach.of ? "the last of those" : "the last";
+		write(byId("block-note"), `on ${share(reach)} peers` + (block.times.length > 1 ? `, ${last} after ${duration(block.times.at(-1))}` : ""));
 		write(byId("block-facts"), block.seen ? [`Made at ${this.#source.clock(block.time)}`, Number.isNaN(block.txs) ? "" : things(block.txs, "transaction"), bytes(block.bytes), `ID ${block.id.slice(0, 16)}`].filter(Boolean).join(" · ") : "");
 		this.#silent = block.arrivals && block.time < now - YOUNG ? Math.max(0, reach.on - block.arrivals.size) : 0;
-		this.#picture(block, reach.telling);
+		const missing = this.#model.counted.filter(m => this.#model.misses(m, block, now));
+		this.#missing = missingText(missing.map(m => this.#model.label(m.peer_id)));
+		this.#picture(block, reach.of - reach.silent - missing.length);
 		if (byId("block-arrivals").open) this.#drawArrivals(block);
 		if (byId("block-txs").open) this.#drawTxs(block);
 	}
@@ -104,6 +110,7 @@ export class OneBlock {
 		write(byId("block-note"), "not here yet");
 		write(byId("block-facts"), "");
 		[this.#drawn, this.#line, this.#silent] = ["", null, 0];
+		this.#missing = "";
 		byId("block-line").replaceChildren();
 		this.#caption();
 	}
@@ -140,7 +147,7 @@ export class OneBlock {
 
 	#picture(block, room) {
 		const place = byId("block-line"), width = Math.floor(place.clientWidth);
-		const drawn = `${block.height} ${block.id} ${block.arrivals?.size} ${width} ${room} ${this.#silent}`;
+		const drawn = `${block.height} ${block.id} ${block.arrivals?.size} ${width} ${room} ${this.#silent} ${this.#missing}`;
 		if (drawn === this.#drawn || !width) return;
 		this.#drawn = drawn;
 		this.#line = block.arrivals?.size ? timeLine(block, width, room, this.#model.label) : null;
@@ -153,9 +160,19 @@ export class OneBlock {
 		for (const a of block?.arrivals?.values() ?? []) ways.set(a.via, (ways.get(a.via) ?? 0) + 1);
 		const caption = byId("block-caption");
 		caption.replaceChildren(...WAYS.filter(w => ways.has(w)).map(w => make("span", { class: "legend" }, sample(w), `${w} ${count(ways.get(w))}`)));
+		if (this.#missing) caption.append(make("span", { class: "partial" }, this.#missing), " ");
 		if (this.#line && !this.#line.even) caption.append("The time axis is logarithmic. ");
 		if (this.#silent) caption.append(`${things(this.#silent, "other peer has", "other peers have")} it too, but did not report since when.`);
 	}
+}
+
+/**
+ * @param {string[]} labels of the peers that lack a block
+ * @returns {string}
+ */
+function missingText(labels) {
+	if (!labels.length) return "";
+	return `Missing at ${labels.length > 4 ? things(labels.length, "peer") : labels.toSorted(byName.compare).join(", ")}.`;
 }
 
 const buildArrival = a => make("tr", {},

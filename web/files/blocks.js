@@ -95,10 +95,10 @@ export class Blocks {
 
 	/** Says why counts are low: peers of older releases do not tell. Of others that shows once a block comes. */
 	#silent(now) {
-		const { top } = this.#model, { telling, of } = this.#model.reach({ height: top });
+		const { top } = this.#model, { silent } = this.#model.reach({ height: top });
 		this.#begun ??= now;
 		if (this.#settled === Infinity && this.#model.block(top)?.time > this.#begun) this.#settled = performance.now() + SETTLED;
-		return telling < of && performance.now() > this.#settled ? `${things(of - telling, "peer does", "peers do")} not report when a block arrives` : "";
+		return silent && performance.now() > this.#settled ? `${things(silent, "peer does", "peers do")} not report when a block arrives` : "";
 	}
 
 	#update(row, height, now) {
@@ -110,17 +110,19 @@ export class Blocks {
 		write(txs, Number.isNaN(block.txs) ? NONE : count(block.txs));
 		write(size, Number.isNaN(block.bytes) ? NONE : bytes(block.bytes));
 		const reach = this.#model.reach(block), { times } = block;
-		const steps = curve(times, Math.max(reach.telling, times.length));
+		const steps = curve(times, times.length + reach.of - reach.on);
 		attribute(spread.querySelector(".steps"), "d", steps);
 		attribute(spread.querySelector(".below"), "d", steps + `V${HEIGHT}z`);
 		const [number, of] = on.children, [head, tail] = share(reach).split(" of ");
 		write(number, head);
 		write(of, ` of ${tail}`);
 		attribute(of, "class", reach.on === reach.of ? "spare" : undefined); // where there is little room
-		const age = reach.on < reach.of ? now - block.time : 0;
-		on.classList.toggle("fresh", age > 0 && age <= PATIENCE);
-		on.classList.toggle("partial", age > PATIENCE);
-		write(last, duration(times.at(-1)));
+		const isIncomplete = reach.on < reach.of;
+		const isOnItsWay = reach.on + reach.awaited === reach.of && now - block.time <= PATIENCE;
+		on.classList.toggle("fresh", isIncomplete && isOnItsWay);
+		on.classList.toggle("partial", isIncomplete && !isOnItsWay);
+		const isLowerBound = isIncomplete && !isOnItsWay && times.length > 0;
+		write(last, (isLowerBound ? "> " : "") + duration(times.at(-1)));
 	}
 
 	/** Fetches what of a page is not known, once. */

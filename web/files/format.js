@@ -21,7 +21,7 @@ export function rough(n) {
 }
 
 /** On how many peers a block is, as Model.reach has it. */
-export const share = ({ on, of, telling }) => `${on < of && telling < of ? "≥ " : ""}${count(on)} of ${count(of)}`;
+export const share = ({ on, of, awaited, silent }) => `${awaited && silent ? "≥ " : ""}${count(on)} of ${count(of)}`;
 
 /** Milliseconds as a duration: "0.8 ms", "41 ms", "4.6 s", "3 min 20 s". */
 export function duration(ms) {

@@ -11,7 +11,7 @@ const LINE = 14; // the height of a line of a label
 const LETTER = 8; // the most pixels that a letter of a label takes, about
 
 /** A way's mark, which is told from the others by its shape too. */
-const SHAPES = {
+export const SHAPES = {
 	own: (x, y, r) => `M${x - r} ${y}l${r} ${-r}l${r} ${r}l${-r} ${r}z`,
 	push: (x, y, r) => `M${x - r} ${y}a${r} ${r} 0 1 0 ${2 * r} 0a${r} ${r} 0 1 0 ${-2 * r} 0z`,
 	shards: (x, y, r) => `M${x - r * 0.9} ${y - r * 0.9}h${r * 1.8}v${r * 1.8}h${-r * 1.8}z`,
@@ -21,10 +21,16 @@ const SHAPES = {
 
 export const sample = way => make("svg:svg", { viewBox: "-5 -5 10 10", class: way, "aria-hidden": "true" }, make("svg:path", { class: "mark", d: SHAPES[way](0, 0, 4.5) }));
 
+/**
+ * Whether an even axis up to the last of some ascending times leaves room for the first half of them.
+ * @type {(times: number[] | Float64Array) => boolean}
+ */
+export const fitsEvenAxis = times => times.at(-1) <= 8 * Math.max(times[Math.floor(times.length / 2)], 1);
+
 /** A scale of time from 0 to the last arrival: even, unless that came far later than most. */
 function scale(times, span, from, to) {
-	const last = Math.max(times.at(-1), span, 1), usual = times[Math.floor(times.length * 0.75)];
-	if (span || last <= 8 * Math.max(usual, 1)) {
+	const last = Math.max(times.at(-1), span, 1);
+	if (span || fitsEvenAxis(times)) {
 		const step = [1, 2, 5].flatMap(d => [0, 1, 2, 3, 4, 5, 6, 7, 8].map(e => d * 10 ** e)).sort((a, b) => a - b).find(s => last / s <= 6) ?? last;
 		const marks = [];
 		for (let ms = 0; ms <= last; ms += step) marks.push(ms);

@@ -3,6 +3,11 @@
 
 import { short } from "./format.js";
 
+/**
+ * @typedef {{peer_id: string, state: string, height: number, self?: boolean}} Member As /v1/members has it.
+ * @typedef {Partial<Block> & {height: number}} KnownBlock A block of which at least the height is known.
+ */
+
 /** The ways by which a block comes to a peer. */
 export const WAYS = ["own", "push", "shards", "pull", "catch-up"];
 
@@ -13,11 +18,20 @@ export const SPREAD_WINDOW = 5 * MINUTE, RATE_WINDOW = MINUTE;
 /** How late a peer may say how long its chain is, in ms: one that tells of its arrivals, and one that does not. */
 const REPORT = 2000, HEARTBEAT = 8000;
 
+/** How much longer than that a peer may lack a block before it is a trouble, in ms: a periodic pull takes its time. */
+const REPAIR = 4000;
+
 /** Whether a member takes part, as far as is known. */
 export const isLive = member => member.state === "alive" || member.state === "suspect";
 
 /** Whether it did, and is not heard of. */
 export const isAway = member => member.state === "dead" || member.state === "suspect";
+
+/**
+ * Whether a member counts among the network's peers. One that is away does, and one that is not confirmed yet does not.
+ * @type {(member: Member) => boolean}
+ */
+const isCounted = member => isLive(member) || member.state === "dead" || member.state === "left";
 
 /** The orderers, as the node reports them. One of an earlier release reports only one. */
 export const orderersOf = status => status?.orderers?.length ? status.orderers : status?.orderer ? [{ peer_id: status.orderer, reachable: true }] : [];
@@ -108,6 +122,8 @@ export class Model {
 	tip; // height of the node's last block
 	top; // and of the last one that is known here
 	allTell = false; // of a recording: what is not told has not happened
+	noChain = false; // of a recording: a peer may have a block without those before it
+	counted; // the members that blocks should reach, including those that are away
 	pooled; // the transaction that is followed: its id, and at, when it came into each peer's pool, in ms since 1970
 	missed; // arrivals for which the page was too slow
 	#blocks;
@@ -126,7 +142,7 @@ export class Model {
 
 	/** Begins anew. */
 	forget() {
-		Object.assign(this, { status: null, members: [], network: null, tip: 0, top: 0, missed: 0 });
+		Object.assign(this, { status: null, members: [], counted: [], network: null, tip: 0, top: 0, missed: 0 });
 		this.seek("");
 		this.#names.clear();
 		[this.#blocks, this.#older, this.#peers] = [new Map(), new Map(), new Map()];
@@ -140,6 +156,7 @@ export class Model {
 
 	setMembers(members) {
 		this.members = members;
+		this.counted = members.filter(isCounted);
 		this.#live = members.filter(isLive);
 		this.#ids = new Set(members.map(m => m.peer_id));
 		this.#names = new Map(members.filter(m => m.name).map(m => [m.peer_id, m.name]));
@@ -221,8 +238,7 @@ export class Model {
 		this.#kept++;
 		if (from) from.gave++;
 		peer.height = Math.max(peer.height, block.height);
-		// Who makes a block has it at once, and who was away for long says nothing of how fast blocks are.
-		if (a.via !== "own" && a.via !== "catch-up") this.#spread.add(block.time, a.ms);
+		if (a.via !== "own") this.#spread.add(block.time, a.ms); // who makes a block has it at once
 	}
 
 	/** The block at a height, made if it may be one. Others' word alone moves no tip. */
@@ -286,23 +302,62 @@ export class Model {
 	behind(member, now) {
 		const height = this.heightOf(member);
 		const patience = this.#peers.get(member.peer_id)?.height ? REPORT : HEARTBEAT;
-		return height >= this.tip || this.block(height + 1)?.time > now - patience ? 0 : this.tip - height;
+		const hasAllKnown = height >= (this.top || this.tip); // the status may name a block before its time is known
+		return hasAllKnown || this.block(height + 1)?.time > now - patience ? 0 : this.tip - height;
+	}
+
+	/**
+	 * The members that have lacked a block for long, but are not held for unreachable: they catch up, or were just cut off.
+	 * @param {number} now
+	 * @returns {Member[]}
+	 */
+	laggards(now) {
+		return this.#live.filter(m => m.state === "alive" && this.behind(m, now - REPAIR) > 0);
 	}
 
 	/** Members that take part. */
 	get live() { return this.#live; }
 
 	/**
-	 * On how many of the live members a block is: those that told, and those whose chain is as long. Telling is how many
-	 * of them tell of arrivals at all; of the others it is known some seconds later.
+	 * Whether a member is known to have a block: it has reported that, or its chain is as long.
+	 * @param {Member} member
+	 * @param {KnownBlock} block
+	 * @returns {boolean}
+	 */
+	has(member, block) {
+		if (block.arrivals?.has(member.peer_id)) return true;
+		return !this.noChain && this.heightOf(member) >= block.height;
+	}
+
+	/**
+	 * Whether a member lacks a block that is not merely on its way.
+	 * @param {Member} member
+	 * @param {KnownBlock} block
+	 * @param {number} now
+	 * @returns {boolean}
+	 */
+	misses(member, block, now) {
+		if (this.has(member, block)) return false;
+		if (member.state !== "alive") return true;
+		return this.noChain ? block.time < now - REPORT : this.behind(member, now) > 0;
+	}
+
+	/**
+	 * On how many of all peers a block is. Awaited is the number of live peers that lack it. Silent is the number of live peers that
+	 * report no arrivals, so that their blocks are known some seconds later.
+	 * @param {KnownBlock} block
+	 * @returns {{on: number, of: number, awaited: number, silent: number}}
 	 */
 	reach(block) {
-		let on = 0, telling = 0;
-		for (const m of this.#live) {
-			if (this.allTell || m.self || this.#peers.get(m.peer_id)?.height) telling++;
-			if (block.arrivals?.has(m.peer_id) || this.heightOf(m) >= block.height) on++;
+		const reach = { on: 0, of: this.counted.length, awaited: 0, silent: 0 };
+		for (const m of this.counted) {
+			if (this.has(m, block)) reach.on++;
+			else if (isLive(m)) reach.awaited++;
+
+			const reports = this.allTell || m.self || this.#peers.get(m.peer_id)?.height;
+			if (isLive(m) && !reports) reach.silent++;
 		}
-		return { on, of: this.#live.length, telling };
+		return reach;
 	}
 
 	/** The network in figures. */
@@ -322,6 +377,7 @@ export class Model {
 			age: now - (first?.time ?? Date.parse(this.status?.tip_time)),
 			blocks: blocks / seconds, txs: txs / seconds,
 			spread: this.#spread.read(now),
+			lacking: first ? this.counted.filter(m => this.misses(m, first, now)).length : 0, // peers
 		};
 	}
 

@@ -23,8 +23,11 @@ export class Network {
 		if (document.body.classList.toggle("locked", this.#source.locked === true)) return;
 		if (loading && !away) return;
 		const messages = away ? [{ kind: "silent", grave: true, text: away }] : this.#model.troubles().map(t => ({ ...t, text: textOf(t, this.#model.label) }));
+		const laggards = this.#model.laggards(now);
+		if (!messages.length && laggards.length) messages.push({ kind: "laggards", text: listed(laggards, "behind", this.#model.label) });
 		if (!messages.length && status && !recorded) messages.push({ kind: "fine", text: `Ready: ${things(this.#model.live.length, "peer takes", "peers take")} part, and nothing is wrong.` });
-		if (messages.length || recorded) keep(byId("state"), messages, m => m.kind, build, update);
+		if (!messages.length && recorded) messages.push({ kind: "fine", text: "No peer is away." });
+		if (messages.length) keep(byId("state"), messages, m => m.kind, build, update);
 		this.#announce(messages);
 		if (!status || loading) return;
 		keep(byId("figures"), this.#figures(now), f => f.name, buildFigure, updateFigure);
@@ -46,17 +49,15 @@ export class Network {
 	}
 
 	#figures(now) {
-		const { status, network, live, members } = this.#model;
+		const { status, network, counted } = this.#model;
 		const f = this.#model.figures(now);
-		const gone = members.length - live.length;
 		const chain = [
 			figure("Height", count(f.height), "", Number.isNaN(f.age) ? "no block yet" : `last ${ago(f.age)}`),
 			figure("Blocks", rough(f.blocks), "/s", "last minute"),
 			...Number.isNaN(f.txs) ? [] : [figure("Transactions", rough(f.txs), "/s", "last minute")],
-			figure("Half the peers reached in", f.spread.total ? duration(f.spread.p50) : NONE, "", f.spread.total
-				? `95 % in ${duration(f.spread.p95)}, all in ${duration(f.spread.slowest)}` : "none in the last 5 minutes", true),
+			spreadFigure(f, counted.length),
 		];
-		const peers = figure("Peers", count(live.length), "live", gone ? `${count(gone)} unreachable` : "all reachable");
+		const peers = peersFigure(counted);
 		if (this.#source.recorded) return [...chain, peers];
 		const pools = network?.seen ? `${count(network.seen.pool_txs)} in all pools` : bytes(status.pool_bytes);
 		return [
@@ -66,6 +67,26 @@ export class Network {
 			ordererFigure(this.#model),
 		];
 	}
+}
+
+/**
+ * How fast blocks spread. It claims no time for a share of the peers that blocks do not reach.
+ * @param {ReturnType<import("./model.js").Model["figures"]>} figures
+ * @param {number} peers
+ */
+function spreadFigure({ spread, lacking }, peers) {
+	const median = lacking > peers / 2 ? NONE : duration(spread.p50);
+	const withNote = note => figure("Half the peers reached in", median, "", note, true);
+	if (lacking) return withNote(`blocks missing at ${count(lacking)} of ${things(peers, "peer")}`);
+	if (!spread.total) return withNote("none in the last 5 minutes");
+	return withNote(`95 % in ${duration(spread.p95)}, all in ${duration(spread.slowest)}`);
+}
+
+/** @param {import("./model.js").Member[]} members */
+function peersFigure(members) {
+	const away = members.filter(isAway).length, left = members.filter(m => m.state === "left").length;
+	const notes = [away && `${count(away)} unreachable`, left && things(left, "has left", "have left")].filter(Boolean);
+	return figure("Peers", count(members.length - away - left), `of ${count(members.length)}`, notes.join(", ") || "all reachable");
 }
 
 /** The orderer; of several the leader, and how many are away. */
@@ -93,15 +114,16 @@ function roundText({ round, last_change: c }, label) {
 function textOf({ text, away, isMinority, idle, equivocation: e }, label) {
 	if (e) return `Orderer ${label(e.orderer)} has equivocated: it voted for two blocks at height ${count(e.height)}. Its key is stolen or used by two peers, or its home is an old copy. The chain continues.`;
 	if (idle) return idle.map(o => `Orderer ${label(o.peer_id)} has not voted for the last ${things(o.missed_votes, "block")}.`).join(" ");
-	if (isMinority) return `This peer may be cut off from the network. ${absent(away, label)}`;
-	return text ?? absent(away, label);
+	if (isMinority) return `This peer may be cut off from the network. ${listed(away, "unreachable", label)}`;
+	return text ?? listed(away, "unreachable", label);
 }
 
-function absent(away, label) {
-	const sorted = away.toSorted((a, b) => byName.compare(label(a.peer_id), label(b.peer_id)));
+/** @type {(members: import("./model.js").Member[], state: string, label: (id: string) => string) => string} */
+function listed(members, state, label) {
+	const sorted = members.toSorted((a, b) => byName.compare(label(a.peer_id), label(b.peer_id)));
 	const names = sorted.slice(0, 5).map(m => label(m.peer_id) + (m.silent ? ` for ${seconds(m.silent / 1e6)}` : ""));
-	const more = away.length > names.length ? `, and ${count(away.length - names.length)} more` : "";
-	return `${things(away.length, "peer is", "peers are")} unreachable: ${names.join(", ")}${more}.`;
+	const more = members.length > names.length ? `, and ${count(members.length - names.length)} more` : "";
+	return `${things(members.length, "peer is", "peers are")} ${state}: ${names.join(", ")}${more}.`;
 }
 
 const build = m => make("p", { class: m.kind === "fine" ? "fine" : m.grave ? "trouble grave" : "trouble" },

@@ -3,6 +3,7 @@
 import { compare } from "./compare.js";
 import { byId, make, write } from "./dom.js";
 import { clock, duration, moment } from "./format.js";
+import { fitsEvenAxis } from "./line.js";
 import { Model, WAYS } from "./model.js";
 import { Views } from "./views.js";
 
@@ -10,14 +11,18 @@ import { Views } from "./views.js";
 const SPEEDS = [["in real time", 1], ["10 times slower", 0.1], ["100 times slower", 0.01], ["10 times faster", 10]];
 
 /** How long a block took to all, in ms; 0 where the last came so late that a time line to there would show nothing else. */
-function evenSpan(waits) {
-	const last = waits.at(-1) ?? 0;
-	return last <= 8 * waits[Math.floor(waits.length * 0.75)] ? last : 0;
-}
+const evenSpan = waits => fitsEvenAxis(waits) ? waits.at(-1) : 0;
+
+/** The grid of a short run has so many columns. */
+const LEAST_SPAN = 12;
 
 /** A run, as web.Run in Go has it, which fills a model up to a time. Times are in ms from when it began. */
 class Recording {
 	at = 0;
+	/** @type {import("./cells.js").Range} */
+	range;
+	/** @type {import("./gridframe.js").Flag[]} */
+	flags;
 	#run;
 	#model;
 	#arrivals; // in the order of time
@@ -31,7 +36,13 @@ class Recording {
 			.map(a => Object.assign(a, { at: a.block.at + a.micros / 1000 })).sort((a, b) => a.at - b.at);
 		for (const b of run.blocks) b.waits = [];
 		for (const a of this.#arrivals) a.block.waits.push(a.micros / 1000);
-		this.end = Math.max(1, this.#arrivals.at(-1)?.at ?? 0, run.blocks.at(-1)?.at ?? 0);
+
+		const first = run.blocks[0]?.height ?? 1, afterLast = (run.blocks.at(-1)?.height ?? 0) + 1;
+		this.range = { first, span: Math.max(afterLast - first, LEAST_SPAN) };
+		this.flags = (run.events ?? []).map(({ at, text }) => ({ text, height: run.blocks.find(b => b.at >= at)?.height ?? afterLast }));
+		model.noChain = run.no_chain === true;
+
+		this.end = Math.max(1, this.#arrivals.at(-1)?.at ?? 0, run.blocks.at(-1)?.at ?? 0, run.events?.at(-1)?.at ?? 0);
 		this.begin = Math.max(0, Math.min(run.blocks[0]?.at ?? 0, this.end) - this.end * 0.01);
 		this.seek(this.end);
 	}
@@ -52,7 +63,8 @@ class Recording {
 			this.#model.addBlock({ header: { height: b.height, id: b.id, time: new Date(start + b.at).toISOString(), txs: b.txs || NaN, bytes: b.bytes } });
 			this.#model.block(b.height).span = evenSpan(b.waits);
 		}
-		this.#model.setMembers(peers.map(({ name, away }) => {
+		const joined = peers.filter(({ joins = 0 }) => joins <= at);
+		this.#model.setMembers(joined.map(({ name, away }) => {
 			const gone = away?.find(([from, to]) => from <= at && at < to);
 			return { peer_id: name, height: 0, state: gone ? "dead" : "alive", silent: gone ? (at - gone[0]) * 1e6 : 0 };
 		}));
@@ -111,10 +123,15 @@ class Player {
 		else requestAnimationFrame(next => this.#step(next));
 	}
 
+	/** @returns {number} The time that is wanted, after it has moved the recording there. */
+	now() {
+		if (this.wanted !== this.#recording.at) this.#recording.seek(this.wanted);
+		return this.#recording.now();
+	}
+
 	/** Is called with the other views. */
 	draw() {
 		const r = this.#recording;
-		if (this.wanted !== r.at) r.seek(this.wanted);
 		if (document.activeElement !== this.#slider || this.#last !== null) this.#slider.value = Math.round(1000 * (r.at - r.begin) / (r.end - r.begin));
 		const text = `${duration(r.at)} of ${duration(r.end)}`;
 		write(this.#where, text);
@@ -128,12 +145,22 @@ write(byId("chain"), data.title);
 const begun = data.runs[0]?.start;
 write(byId("self"), (begun ? `Recorded from ${moment(begun)} on, in your time zone. ` : "") + "This file is self-contained, and makes no network requests.");
 
-const model = Object.assign(new Model(), { allTell: true }), views = new Views(), controls = make("div", { id: "player" });
-byId("figures").before(controls);
+// The file is in memory anyway, so the model forgets nothing.
+const model = Object.assign(new Model({ blocks: Infinity, arrivals: Infinity }), { allTell: true });
+const views = new Views(), controls = make("div", { id: "player" });
+byId("state").before(controls);
 const player = new Player(controls, views.changed);
 let recording;
 /** For the views: all there is, is here. */
-const source = { recorded: true, now: () => recording.now(), clock: time => recording.clock(time), trouble: () => "", history: async () => {} };
+const source = {
+	recorded: true,
+	now: () => player.now(),
+	clock: time => recording.clock(time),
+	range: () => recording.range,
+	flags: () => recording.flags,
+	trouble: () => "",
+	history: async () => {},
+};
 
 function choose(i) {
 	model.forget();
@@ -150,5 +177,5 @@ if (data.runs.length) {
 	}
 	views.changed();
 }
-compare(byId("network"), data);
+compare(byId("grid"), data);
 write(byId("blocks-none"), "No block was made.");

@@ -160,7 +160,7 @@ export class Transaction {
 		const when = this.#committed !== null ? `, ${duration(this.#committed)} after it was submitted` : block?.seen ? `, made at ${moment(block.time)}` : "";
 		steps.push({ name: "block", done: true, href: `#block/${found.height}`, text: `In block ${count(found.height)}${when}` });
 		const reach = this.#model.reach(block ?? { height: found.height });
-		steps.push({ name: "peers", done: reach.on === reach.of, text: `On ${share(reach)} live peers` });
+		steps.push({ name: "peers", done: reach.awaited === 0, text: `On ${share(reach)} peers` });
 		if (found.execution) steps.push({ name: "execution", done: Boolean(found.result), text: EXECUTION[found.execution] ?? found.execution });
 		return steps;
 	}

@@ -4,11 +4,12 @@
 // trouble(), what keeps the model from being right; history() and block(), which fetch blocks; and ask(), which asks the node for
 // anything else. While loading is true, the model is incomplete, and only the source's trouble is shown. While locked is true, only
 // the form for a token is.
-// Of a recorded network, recorded is true, and there is nobody to ask.
+// Of a recorded network, recorded is true, and there is nobody to ask. Its range() has the heights of all its blocks, and flags() its events.
 
 import { OneBlock } from "./block.js";
 import { Blocks } from "./blocks.js";
 import { byId, throttled } from "./dom.js";
+import { Grid } from "./grid.js";
 import { Network } from "./network.js";
 import { Peers } from "./peers.js";
 
@@ -45,7 +46,8 @@ export class Views {
 		const blocks = new Blocks(model, source, this.changed);
 		blocks.selected = () => this.block.height;
 		this.#network = new Network(model, source);
-		this.#views = [...others, this.#network, this.block, blocks, this.peers];
+		const grid = new Grid(model, source, this.changed, this.block);
+		this.#views = [...others, this.#network, grid, this.block, blocks, this.peers];
 		addEventListener("hashchange", () => this.#go());
 		this.#go();
 	}
@@ -61,7 +63,8 @@ export class Views {
 		const section = byId(id);
 		section.hidden = false;
 		if (document.readyState === "complete") section.focus({ preventScroll: true });
-		const { top } = section.getBoundingClientRect();
-		if (top < 0 || top > innerHeight * 0.6) section.scrollIntoView();
+		const { top, bottom } = section.getBoundingClientRect();
+		const isInSight = top >= 0 && (top <= innerHeight * 0.6 || bottom <= innerHeight);
+		if (!isInSight) section.scrollIntoView();
 	}
 }

@@ -1,12 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { readFileSync } from "node:fs";
 
 import { blockID, members, peerID, random, spread, status } from "./arrivals.mjs";
+import { url } from "./modules.mjs";
 
-// The modules are written for browsers, which know them by their media type and not by a file of settings.
-const source = name => readFileSync(new URL(`../files/${name}.js`, import.meta.url), "utf8");
-const url = name => "data:text/javascript," + encodeURIComponent(source(name).replace(/from "\.\/(\w+)\.js"/g, (_, other) => `from "${url(other)}"`));
 const { Model, orderersOf, roleOf } = await import(url("model"));
 const { branches, tree } = await import(url("tree"));
 const { duration, bytes, rough } = await import(url("format"));
@@ -28,7 +25,7 @@ test("a block's spread", () => {
 	assert.equal(block.txs, 200);
 	assert.equal(block.time, START + 1500);
 	assert.equal(block.times.length, 7);
-	assert.deepEqual(model.reach(block), { on: 7, of: 7, telling: 7 });
+	assert.deepEqual(model.reach(block), { on: 7, of: 7, awaited: 0, silent: 0 });
 	model.addArrivals(spread({ height: 3, peers: 7, at: START }));
 	assert.equal(model.block(3).times.length, 7, "what is told twice counts once");
 });
@@ -39,8 +36,8 @@ test("peers that do not tell of arrivals", () => {
 	model.setMembers(members(4, 0));
 	const own = height => spread({ height, peers: 4, at: START + height * 1000 }).filter(a => a.reporter === "");
 	for (let height = 1; height <= 20; height++) model.addArrivals(own(height));
-	assert.deepEqual(model.reach(model.block(20)), { on: 1, of: 4, telling: 1 });
-	assert.deepEqual(Object.assign(model, { allTell: true }).reach(model.block(20)), { on: 1, of: 4, telling: 4 });
+	assert.deepEqual(model.reach(model.block(20)), { on: 1, of: 4, awaited: 3, silent: 3 });
+	assert.deepEqual(Object.assign(model, { allTell: true }).reach(model.block(20)), { on: 1, of: 4, awaited: 3, silent: 0 });
 	model.allTell = false;
 	model.setMembers(members(4, 18));
 	const [other] = model.members, now = START + 20_500;

@@ -1,0 +1,117 @@
+// Package timeline adds to a replay of the web page what was done to the network: the events, and when each peer was away.
+// Testnets and simulations share it.
+//
+// This package is for contributors.
+package timeline
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"grapevine/internal/text/actionlog"
+	"grapevine/web"
+)
+
+// Forever is the end of an absence that outlasts the run.
+const Forever = float64(math.MaxInt64)
+
+// maxNamed is the number of peers that an event's text lists. It counts them if there are more.
+const maxNamed = 4
+
+// Add adds actions, oldest first, to a run that has its peers, blocks and arrivals. Actions before the run's start only decide who is
+// away then.
+func Add(run *web.Run, actions []actionlog.Action) {
+	isDown := map[int]bool{}
+	var connected []int // the side of a partition on which the chain continues; nil: there is no partition
+
+	for i, a := range actions {
+		at := offset(run, a.Time)
+		if at >= 0 {
+			run.Events = append(run.Events, web.Event{At: at, Text: text(a, len(run.Peers))})
+		}
+		if a.Sides != nil {
+			connected = mainSide(run, a.Sides, at, nextChangeOfSides(run, actions[i+1:]))
+		}
+
+		for number := range run.Peers {
+			peer := &run.Peers[number]
+			if slices.Contains(a.Peers, number) {
+				switch a.Kind {
+				case actionlog.Add:
+					peer.Joins = max(at, 0)
+				case actionlog.Kill, actionlog.Stop, actionlog.Pause:
+					isDown[number] = true
+				case actionlog.Start, actionlog.Resume:
+					isDown[number] = false
+				default: // the peer's process is not affected
+				}
+			}
+
+			isCutOff := connected != nil && !slices.Contains(connected, number)
+			SetAway(peer, at, isDown[number] || isCutOff)
+		}
+	}
+}
+
+// SetAway begins or ends a peer's absence at a time, unless the peer is in that state already.
+func SetAway(peer *web.Peer, at float64, isAway bool) {
+	last := len(peer.Away) - 1
+	wasAway := last >= 0 && peer.Away[last][1] == Forever
+
+	switch {
+	case isAway && !wasAway:
+		peer.Away = append(peer.Away, [2]float64{at, Forever})
+	case wasAway && !isAway:
+		peer.Away[last][1] = at
+	}
+}
+
+// offset returns a time in milliseconds since the run's start.
+func offset(run *web.Run, t time.Time) float64 {
+	return float64(t.Sub(time.UnixMilli(run.Start)).Microseconds()) / 1000
+}
+
+func text(a actionlog.Action, allPeers int) string {
+	if len(a.Peers) == allPeers {
+		return fmt.Sprintf("%s all", a.Kind)
+	}
+	if len(a.Peers) > maxNamed {
+		return fmt.Sprintf("%s %d peers", a.Kind, len(a.Peers))
+	}
+	return fmt.Sprintf("%s %s", a.Kind, actionlog.PeersText(a.Peers))
+}
+
+func nextChangeOfSides(run *web.Run, later []actionlog.Action) float64 {
+	for _, a := range later {
+		if a.Sides != nil {
+			return offset(run, a.Time)
+		}
+	}
+	return Forever
+}
+
+// mainSide returns the side that made the last block of a period, or else the largest one. If the only orderer is cut off, it is all
+// the others that miss blocks. It returns nil if there is no partition.
+func mainSide(run *web.Run, sides [][]int, from, to float64) []int {
+	if len(sides) < 2 {
+		return nil
+	}
+
+	producer := -1
+	for _, a := range run.Arrivals {
+		made := run.Blocks[a.Block].At
+		accepted := made + float64(a.After.Milliseconds())
+		if a.Way == "own" && from <= made && accepted < to {
+			producer = a.Peer
+		}
+	}
+
+	for _, side := range sides {
+		if slices.Contains(side, producer) {
+			return side
+		}
+	}
+	return slices.MaxFunc(sides, func(a, b []int) int { return len(a) - len(b) })
+}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Takes the README's picture of the page that every node serves: of a testnet of seven real peers on emulated links, under some load.
-# The small fan-out makes blocks take several hops.
+# The small fan-out makes blocks take several hops. Two peers are cut off and catch up, and then a third is cut off.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -10,7 +10,7 @@ Usage: scripts/screenshot.sh [FILE]
 
   FILE        where the picture goes (default docs/page.png)
 
-Needs Go, and chromium or google-chrome.
+Needs Go, curl, and chromium or google-chrome. It takes about two minutes.
 
 Example:
   scripts/screenshot.sh /tmp/page.png
@@ -36,10 +36,21 @@ dir=$(mktemp -d)
 load=
 trap '[[ -z $load ]] || kill "$load"; bin/peer testnet down --dir "$dir/net" >/dev/null; rm -rf -- "$dir"' EXIT
 api=$(bin/peer testnet up -n 7 --latency 50ms --bandwidth 20mbit --fanout 2 --dir "$dir/net" | sed -n 's/^1  *\([^ ]*\).*/\1/p')
-bin/peer testnet load --rate 4 --duration 1m --dir "$dir/net" >/dev/null 2>&1 &
+bin/peer testnet load --rate 0.7 --through 0 --duration 5m --dir "$dir/net" >/dev/null 2>&1 &
 load=$!
-sleep 8 # of blocks, before there is a picture of them
-"$browser" --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$dir/browser" --window-size=1110,720 \
+
+# Peers report only while somebody watches. The stream ends with the testnet.
+curl --silent --noproxy '*' "http://$api/v1/arrivals" >/dev/null &
+
+sleep 12
+bin/peer testnet cut 5 6 --dir "$dir/net" >/dev/null
+sleep 38 # until the connections have ended, and no push waits in them
+bin/peer testnet heal --dir "$dir/net" >/dev/null
+sleep 18
+bin/peer testnet cut 3 --dir "$dir/net" >/dev/null
+sleep 15
+
+"$browser" --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$dir/browser" --window-size=1200,916 \
 	--virtual-time-budget=9000 --screenshot="$dir/page.png" "http://$api/" 2>"$dir/log" || { cat "$dir/log" >&2 && exit 1; }
 mv "$dir/page.png" "$file"
 echo "$file: $(wc -c <"$file") bytes"

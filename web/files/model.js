@@ -132,6 +132,7 @@ export class Model {
 	#live;
 	#ids; // of all members
 	#names = new Map(); // by peer ID, as the members claim them
+	#unlisted; // the last arrivals at peers that are no members: a newcomer reports before the page has the new list
 	#kept; // arrivals
 	#spread;
 
@@ -145,6 +146,7 @@ export class Model {
 		Object.assign(this, { status: null, members: [], counted: [], network: null, tip: 0, top: 0, missed: 0 });
 		this.seek("");
 		this.#names.clear();
+		this.#unlisted = [];
 		[this.#blocks, this.#older, this.#peers] = [new Map(), new Map(), new Map()];
 		[this.#live, this.#ids, this.#kept, this.#spread] = [[], new Set(), 0, new Spread()];
 	}
@@ -161,6 +163,8 @@ export class Model {
 		this.#ids = new Set(members.map(m => m.peer_id));
 		this.#names = new Map(members.filter(m => m.name).map(m => [m.peer_id, m.name]));
 		for (const id of this.#peers.keys()) if (!this.#ids.has(id)) this.#peers.delete(id);
+
+		this.addArrivals(this.#unlisted.splice(0));
 	}
 
 	/**
@@ -181,7 +185,13 @@ export class Model {
 
 	/** Takes arrivals as /v1/arrivals has them. */
 	addArrivals(list, missed = 0) {
-		for (const a of list) this.#addArrival(a);
+		for (const a of list) {
+			const isUnlisted = a.reporter !== "" && !this.#peer(a.peer_id);
+			if (isUnlisted) this.#unlisted.push(a);
+			else this.#addArrival(a);
+		}
+		this.#unlisted = this.#unlisted.slice(-this.limits.early);
+
 		this.missed += missed;
 		this.#prune();
 	}

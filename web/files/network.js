@@ -25,7 +25,7 @@ export class Network {
 		const messages = away ? [{ kind: "silent", grave: true, text: away }] : this.#model.troubles().map(t => ({ ...t, text: textOf(t, this.#model.label) }));
 		const laggards = this.#model.laggards(now);
 		if (!messages.length && laggards.length) messages.push({ kind: "laggards", text: listed(laggards, "behind", this.#model.label) });
-		if (!messages.length && status && !recorded) messages.push({ kind: "fine", text: `Ready: ${things(this.#model.live.length, "peer takes", "peers take")} part, and nothing is wrong.` });
+		if (!messages.length && status && !recorded) messages.push({ kind: "fine", text: readyText(this.#model) });
 		if (!messages.length && recorded) messages.push({ kind: "fine", text: "No peer is away." });
 		if (messages.length) keep(byId("state"), messages, m => m.kind, build, update);
 		this.#announce(messages);
@@ -67,6 +67,12 @@ export class Network {
 			ordererFigure(this.#model),
 		];
 	}
+}
+
+/** @type {(model: import("./model.js").Model) => string} */
+function readyText({ live, counted }) {
+	const left = counted.length - live.length;
+	return `Ready: ${things(live.length, "peer takes", "peers take")} part, and ${left ? things(left, "has left", "have left") : "nothing is wrong"}.`;
 }
 
 /**

@@ -88,3 +88,13 @@ test("a late minority does not collapse a block's tree", () => {
 	assert.equal(fitsEvenAxis([11, 62, 62, 116, 117, 22_000, 22_100]), false);
 	assert.equal(fitsEvenAxis([11, 62, 62, 116, 117, 170, 220]), true);
 });
+
+test("a bounded number of a newcomer's reports wait until it is a member", () => {
+	const model = network(["alive"], 30);
+	model.limits.early = 20;
+	report(model, 1, "catch-up", [1, 30]);
+
+	setStates(model, ["alive"]);
+	setStates(model, ["alive", "alive"]);
+	assert.equal(picture(model, timeOf(30))[1], "10 unreported, 20 catch-up");
+});

@@ -99,7 +99,7 @@ trap 'exit 143' TERM
 
 say "starting $(count "$peers" peer) on this machine"
 started=$SECONDS
-small=$((lines / 20 > 25 ? lines / 20 : 25)) # transactions a block, so that there are some to watch
+small=$((lines / 20 > 5 ? lines / 20 : 5)) # transactions a block, so that there are some to watch
 # With the default fan-out, push alone would reach every peer of so small a network.
 settings=(--block-max-txs "$small" --latency 10ms --fanout 2 --log-gossip)
 ((peers < 4)) || settings+=(--orderers 4)
@@ -154,7 +154,8 @@ if (($(status orderers) > 1 && lines > 1)); then
 	echo "$killed"
 	killed=${killed//[^0-9]/}
 	tail -n "+$((half + 1))" -- "$file" | net submit - --wait
-	net story -o json | sed -n 's/.*"producer":\([0-9]*\).*/The other orderers have replaced it: peer \1 has made the last block./p'
+	net story -o json | sed -n 's/.*"producer":\([0-9]*\).*/The other orderers have replaced it: peer \1 has made the last block./p' ||
+		true # an existing testnet may log no blocks
 	net start "$killed"
 else
 	say "submitting the $(count "$lines" line) of $file, and following one block"

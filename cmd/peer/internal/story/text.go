@@ -3,6 +3,7 @@ package story
 import (
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -143,7 +144,7 @@ func (m *Millis) text() string {
 	case m == nil:
 		return ""
 	case *m < 10_000:
-		return fmt.Sprintf("%.0f ms", *m)
+		return fmt.Sprintf("%d ms", int(math.Round(float64(*m))))
 	}
 	return fmt.Sprintf("%.1f s", *m/1000)
 }

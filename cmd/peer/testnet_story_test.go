@@ -15,6 +15,7 @@ func TestStoryFindsABlockByHeightOrID(t *testing.T) {
 	n := newTestnet(t, 2, "--log-gossip", "--mode", "pull", "--pull-every", "100ms", "--catchup=false")
 	n.do(t, "story").Want(t, cli.ExitNotFound, "submit")
 
+	t.Chdir(t.TempDir()) // the submission creates a key there
 	address := testkit.Must(local.Open(n.dir)).Peers[1].API
 	submitted := peer(t, "tx", "submit", "hello", "--wait", "--api", address).Want(t, cli.ExitOK)
 	tx := regexp.MustCompile(`[0-9a-f]{64}`).FindString(submitted.Out)

@@ -18,7 +18,8 @@ import (
 //
 //  1. Its data is not acknowledged.
 //  2. A request in full packets gets no answer.
-//  3. A new handshake succeeds, and the connection still does not deliver.
+//  3. A new handshake succeeds, and the connection still does not deliver. A peer that only dials out answers no
+//     handshake, so the first two findings suffice.
 
 // Times are given in steps, which grow with the round trip: see upkeep.StallStep. They are measured by counting
 // samples, so that a pause of this process does not look like a stall.
@@ -56,6 +57,8 @@ type stallDetector struct {
 // stallFindings are the results of the checks since the stall began.
 type stallFindings struct {
 	isAnswered, hasHandshake bool
+
+	onlyDials bool // the peer advertises no address
 }
 
 // sample must be called every upkeep.StallSampleEvery, and when the handshake has succeeded.
@@ -87,12 +90,13 @@ func (d *stallDetector) sample(s quic.ConnectionStats, found stallFindings) stal
 
 	d.hasAsked = lasts(d.stalled, requestSteps)
 	seemsDead := lasts(d.silent, upkeep.SilentSteps) || lasts(d.stalled, upkeep.StalledSteps)
+	mayClose := found.hasHandshake || (found.onlyDials && lasts(d.stalled, upkeep.StalledSteps))
 	switch {
 	case !d.hasAsked:
 		return nudge
 	case !seemsDead:
 		return requestAnswer
-	case !found.hasHandshake:
+	case !mayClose:
 		return tryHandshake
 	}
 	return replace

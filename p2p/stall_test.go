@@ -60,7 +60,7 @@ type narrowPair struct {
 	sockets [2]*narrowSocket
 }
 
-func newNarrowPair(t *testing.T, p *packets, bitsPerSecond int) *narrowPair {
+func newNarrowPair(t *testing.T, p *packets, bitsPerSecond int, changeDialler ...func(*Config)) *narrowPair {
 	pair := &narrowPair{}
 	configure := func(i int) func(*Config) {
 		s := &narrowSocket{rng: rand.New(rand.NewPCG(uint64(i), 1))}
@@ -75,7 +75,12 @@ func newNarrowPair(t *testing.T, p *packets, bitsPerSecond int) *narrowPair {
 			}
 		})
 	}
-	pair.nodes[0], pair.nodes[1] = pairOf(t, configure(0), configure(1))
+	pair.nodes[0], pair.nodes[1] = pairOf(t, configure(0), func(c *Config) {
+		configure(1)(c)
+		for _, change := range changeDialler {
+			change(c)
+		}
+	})
 	return pair
 }
 
@@ -132,6 +137,13 @@ func TestStalledConnectionIsReplacedWithinTenSeconds(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestStalledConnectionToAPeerThatOnlyDialsIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pair := newNarrowPair(t, withJitter(t, 20*time.Millisecond), 50e6, func(c *Config) { c.Listen = nil })
+		recoversFromSmallerMTU(t, pair, []int{0}, 3000, true)
+	})
 }
 
 // withJitter returns a network whose delay varies slightly with the time, as a real one's does. Otherwise

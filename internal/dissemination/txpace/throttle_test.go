@@ -85,3 +85,17 @@ func TestOneDelayLeavesRoomForALightLoad(t *testing.T) {
 		t.Errorf("after one delay, slow start is %v, and the peer accepts %.0f bytes a second", throttle.InSlowStart(), throttle.Rate())
 	}
 }
+
+func TestOutageWithoutABacklogExcusesNoFullLinks(t *testing.T) {
+	now := time.Unix(1000, 0)
+	throttle := NewThrottle(now)
+	throttle.SetOutage(now, true)
+	throttle.SetOutage(now, false)
+	throttle.Fits(now, 100_000, 0)
+
+	later := now.Add(time.Second)
+	throttle.SetOutlet(Outlet{IsPaced: true, HeldSince: now, DrainedAt: later})
+	if throttle.Fits(later, 1000, 100_000) {
+		t.Error("the peer admits transactions behind held ones")
+	}
+}

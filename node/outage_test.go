@@ -1,10 +1,14 @@
 package node_test
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"grapevine/internal/test/testkit"
+	"grapevine/node"
 )
 
 // The member's links work, so it is the window that would refuse the import.
@@ -33,7 +37,12 @@ func TestLargeOnlyThePoolLimitsAPeerWithoutAQuorum(t *testing.T) {
 func TestLargeMemberThatIsBehindSaysSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const member = 2
-		w := newNodesOnLinks(t, 3, 2_000_000, asItIs)
+		log := &testkit.Buffer{}
+		w := newNodesOnLinks(t, 3, 2_000_000, func(i int, c *node.Config) {
+			if i == member {
+				c.Logger = slog.New(slog.NewTextHandler(log, nil))
+			}
+		})
 		defer w.stop()
 		w.commit(0, w.tx("first"), time.Minute)
 		w.awaitReady()
@@ -49,6 +58,16 @@ func TestLargeMemberThatIsBehindSaysSo(t *testing.T) {
 		if err := n.Ready(); err != nil {
 			t.Errorf("the member is not ready: %v", err)
 		}
+		if got := w.series(member)["grapevine_behind"]; got != 1 {
+			t.Errorf("the metric is %v while the member is behind", got)
+		}
+
 		w.waitFor(2*time.Minute, "the member has caught up", func() bool { return n.Tip() == w.nodes[0].Tip() && n.DegradedReason() == "" })
+		if got := w.series(member)["grapevine_behind"]; got != 0 {
+			t.Errorf("the metric is %v at the tip", got)
+		}
+		if count := strings.Count(log.String(), `level=WARN msg="this node is behind"`); count != 1 {
+			t.Errorf("the member has warned %d times:\n%s", count, log.String())
+		}
 	})
 }

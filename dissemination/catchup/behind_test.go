@@ -22,8 +22,8 @@ func TestPeerIsLiveOrBehind(t *testing.T) {
 		{"it reaches an early proof", 1, 106, 130, true},
 		{"it gains slowly", 3, 130, 138, true},
 		{"it gains within a second", 4, 138, 143, false},
-		{"a short gap", 7, 139, 148, false},
-		{"the gap lasts", 9, 140, 150, true},
+		{"a short gap", 7, 139, 145, false},
+		{"the gap lasts", 9, 140, 146, true},
 		{"near the tip", 15, 150, 152, false},
 		{"a long gap", 17, 150, 175, true},
 		{"it gains slowly again", 18, 175, 220, true},
@@ -31,6 +31,8 @@ func TestPeerIsLiveOrBehind(t *testing.T) {
 		{"it keeps up with that", 19, 240, 290, false},
 		{"it no longer does", 21, 250, 300, true},
 		{"no neighbour is ahead after all", 22, 250, 0, false},
+		{"a short outage ends", 25, 250, 262, false},
+		{"repairs do not close its gap", 27, 256, 270, true},
 	} {
 		s.update(start.Add(time.Duration(step.second)*time.Second), step.tip, step.chain)
 		if s.isBehind != step.wantBehind {

@@ -18,8 +18,8 @@ import (
 //
 //  1. Its data is not acknowledged.
 //  2. A request in full packets gets no answer.
-//  3. A new handshake succeeds, and the connection still does not deliver. A peer that only dials out answers no
-//     handshake, so the first two findings suffice.
+//  3. The path is up, and the connection still does not deliver. A new handshake shows that soonest. The peer's small
+//     packets show it too, where the peer only dials out, or the path is too narrow for a handshake.
 
 // Times are given in steps, which grow with the round trip: see upkeep.StallStep. They are measured by counting
 // samples, so that a pause of this process does not look like a stall.
@@ -51,14 +51,13 @@ type stallDetector struct {
 	awaitsAck bool // data has left since the last sample with acknowledgements
 	stalled   int  // number of samples since data began to wait for an acknowledgement
 	silent    int  // number of these samples without any packet from the peer, since the last acknowledgement
+	heard     int  // number of samples since the first packet that has arrived well into the stall
 	hasAsked  bool // the request in full packets is under way
 }
 
 // stallFindings are the results of the checks since the stall began.
 type stallFindings struct {
 	isAnswered, hasHandshake bool
-
-	onlyDials bool // the peer advertises no address
 }
 
 // sample must be called every upkeep.StallSampleEvery, and when the handshake has succeeded.
@@ -88,15 +87,20 @@ func (d *stallDetector) sample(s quic.ConnectionStats, found stallFindings) stal
 		d.silent++
 	}
 
+	hasNewPacket := d.hasAsked && s.PacketsReceived > last.PacketsReceived
+	if hasNewPacket || (d.heard > 0 && isSending) {
+		d.heard++
+	}
+
 	d.hasAsked = lasts(d.stalled, requestSteps)
 	seemsDead := lasts(d.silent, upkeep.SilentSteps) || lasts(d.stalled, upkeep.StalledSteps)
-	mayClose := found.hasHandshake || (found.onlyDials && lasts(d.stalled, upkeep.StalledSteps))
+	isPathUp := found.hasHandshake || (lasts(d.heard, upkeep.SilentSteps) && lasts(d.stalled, upkeep.StalledSteps))
 	switch {
 	case !d.hasAsked:
 		return nudge
 	case !seemsDead:
 		return requestAnswer
-	case !mayClose:
+	case !isPathUp:
 		return tryHandshake
 	}
 	return replace

@@ -230,12 +230,10 @@ func TestConnectionThatRecoversFromAnOutageIsKept(t *testing.T) {
 	})
 }
 
-// Packets from the peer do not prove that a new connection would do better.
 func TestOnlyAHandshakeEndsASilentConnection(t *testing.T) {
 	var d stallDetector
 	s := quic.ConnectionStats{BytesSent: 140_000, PacketsSent: 100}
 	for i := range 20 {
-		s.PacketsReceived += uint64(i % 2)
 		if d.sample(s, stallFindings{}) == replace {
 			t.Fatalf("the connection is replaced at sample %d", i)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // errStalled is the cause of a link's end that a stallDetector has decided.
-var errStalled = errors.New("the connection makes no progress: the path was down, its MTU has fallen, or the peer has restarted")
+var errStalled = errors.New("the connection makes no progress although the peer is reachable: the path was down, its MTU has fallen, or the peer has restarted")
 
 // watchForStalls drives a stallDetector until the link ends.
 func (l *link) watchForStalls(ctx context.Context, c *quic.Conn) {
@@ -28,10 +28,6 @@ func (l *link) watchForStalls(ctx context.Context, c *quic.Conn) {
 	var answer, handshake stallCheck
 	for l.awaitSample(tick, &handshake) {
 		found := stallFindings{isAnswered: answer.hasPassed(), hasHandshake: handshake.hasPassed()}
-		if detector.hasAsked {
-			found.onlyDials = len(l.host.Member(l.peer).Addrs) == 0
-		}
-
 		step := detector.sample(c.ConnectionStats(), found)
 		if step == replace {
 			l.fail(errStalled)

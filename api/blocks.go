@@ -45,6 +45,8 @@ func (n *node) GetBlock(ctx context.Context, req *connect.Request[apipb.GetBlock
 	if err != nil {
 		return nil, err
 	}
+
+	yieldToSubmissions(ctx)
 	if err := budgetOf(ctx).acquireSoon(ctx, cost); err != nil {
 		return nil, err
 	}

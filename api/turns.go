@@ -16,12 +16,15 @@ func (s *Server) newQueue() *turns.Queue {
 	return turns.New(turns.Config{
 		Pending: func() (int, time.Time) {
 			_, bytes, oldest := s.cfg.Pool.Pending()
-			return bytes, oldest
+			return bytes, oldest.Add(s.cfg.Ledger.State().Rules().MinBlockInterval)
 		},
 		IsBusy:     func() bool { return s.stopping.Err() == nil && s.cfg.isProcessorBusy() },
 		OnOverload: s.cfg.OnOverload,
 	})
 }
+
+// yieldToSubmissions precedes a costly read: see turns.Lane.Yield.
+func yieldToSubmissions(ctx context.Context) { ctx.Value(connKey{}).(*limitedConn).lane.Yield(ctx) }
 
 // awaitTurn waits until a request may submit so many bytes: see turns.Lane.Await.
 func awaitTurn(ctx context.Context, bytes int) (done func(), err error) {

@@ -105,6 +105,25 @@ func TestSubmissionWithoutATurnIsRefusedAsBusyUnlessCommitted(t *testing.T) {
 	})
 }
 
+func TestReadOfABlockTakesATurnOnlyWhileSubmissionsWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newOverloadedWorld(t)
+		w.grow(w.tx("old"))
+
+		for _, submissions := range []int{0, 5} {
+			w.flood(submissions)
+			start := time.Now()
+			status, body := w.get("/v1/blocks/1")
+			w.want("the block", status, body, http.StatusOK)
+
+			if accepted := w.accepted.Load(); (time.Since(start) > 0) != (submissions > 0) || accepted > 1 {
+				t.Errorf("beside %d submissions, the read takes %v, and %d go first", submissions, time.Since(start), accepted)
+			}
+		}
+		w.requests.Wait()
+	})
+}
+
 func TestShutdownAnswersWaitingSubmissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 50

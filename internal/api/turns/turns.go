@@ -12,7 +12,7 @@
 //   - While many submissions wait, their connections are read only once in a turn. The excess stays in the sockets.
 //   - A submission that gets no turn in time is refused. These are few, since the queue holds few.
 //
-// Other requests, such as health probes, take no turns. The package starts no goroutine.
+// Reads of blocks take turns only while submissions wait, and other requests, such as health probes, never. The package starts no goroutine.
 package turns
 
 import (
@@ -48,7 +48,7 @@ var ErrNoTurn = fmt.Errorf("%w: this node's processors are overloaded: submit th
 
 // Config configures a Queue. All fields are required.
 type Config struct {
-	// Pending returns the bytes of the transactions that wait for a block, and when the oldest one arrived.
+	// Pending returns the bytes of the transactions that wait for a block, and since when a block could have taken the oldest.
 	Pending func() (bytes int, oldest time.Time)
 	// IsBusy reports whether other work waits for a processor: see IsProcessorBusy.
 	IsBusy func() bool
@@ -157,6 +157,26 @@ func (l *Lane) Await(ctx context.Context, bytes int) (done func(), err error) {
 	defer l.queue.front.leave()
 
 	return l.queue.begin(ctx, bytes)
+}
+
+// Yield waits for the turn of a costly read, if submissions wait. Readers would otherwise keep the process busy, and so take
+// the time that the submissions leave to the chain. A read is never refused: it begins after maxWait at the latest.
+func (l *Lane) Yield(ctx context.Context) {
+	if l.queue.waiting.Load() == 0 {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+
+	if l.front.take(ctx) != nil {
+		return
+	}
+	defer l.front.leave()
+
+	if l.queue.front.take(ctx) == nil {
+		l.queue.front.leave()
+	}
 }
 
 func (l *Lane) enter() {

@@ -43,6 +43,8 @@ type backPressure struct {
 	pool *mempool.Pool
 	last atomic.Pointer[orderersLoad] // nil: the reports have not been read yet
 
+	isOutage atomic.Bool // no quorum is within reach, so no block would renew the allowance
+
 	mu     sync.Mutex
 	budget backlog.Budget // guarded by mu
 }
@@ -103,6 +105,9 @@ func (b *backPressure) awaitBudget(ctx context.Context, txs int) (spent int, _ e
 	for {
 		load := b.load()
 		if !load.isLimited || load.isOverloaded { // an overload is refused later, except for pending transactions
+			return spent, nil
+		}
+		if b.isOutage.Load() {
 			return spent, nil
 		}
 

@@ -166,6 +166,13 @@ func (m *ordererMonitor) reachesQuorum() bool {
 	return s == nil || s.reachable() >= s.rules.Threshold || m.hasLiveBlock(time.Now())
 }
 
+// isOutage reports whether this node's transactions wait for a quorum. Orderers that only hear of each other form none.
+func (m *ordererMonitor) isOutage() bool {
+	s := m.seen.Load()
+	isConnected := func(o *ordererRecord) bool { return o.reachable && !o.notConnected }
+	return s != nil && s.count(isConnected) < s.rules.Threshold && !m.hasLiveBlock(time.Now())
+}
+
 // hasLiveBlock reports whether a block arrived recently, other than by catch-up.
 func (m *ordererMonitor) hasLiveBlock(now time.Time) bool {
 	block := m.lastLiveBlock.Load()

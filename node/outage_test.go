@@ -2,11 +2,14 @@ package node_test
 
 import (
 	"log/slog"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/test/simlinks"
+	"grapevine/internal/test/testapp"
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
@@ -68,6 +71,48 @@ func TestLargeMemberThatIsBehindSaysSo(t *testing.T) {
 		}
 		if count := strings.Count(log.String(), `level=WARN msg="this node is behind"`); count != 1 {
 			t.Errorf("the member has warned %d times:\n%s", count, log.String())
+		}
+	})
+}
+
+// untilNoticed is the time after which every peer has noticed an outage.
+const untilNoticed = 15 * time.Second
+
+// The orderer's last allowance outlives it.
+func TestLargeAllowanceDoesNotLimitAPeerWithoutAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const member = 4
+		w, _ := meshWithRules(t, 5, func(_ int, c *node.Config) { c.App = new(testapp.App) })
+		defer w.stop()
+		w.disconnect(member)
+		time.Sleep(untilNoticed) // virtual
+
+		stop := w.usersAt(member, 400, 50)
+		time.Sleep(4 * time.Second) // virtual
+		if u := stop(); u.refused > 0 {
+			t.Error(u)
+		}
+	})
+}
+
+// The line between two sites fails. The orderers hear of each other through a member, but cannot vote together.
+func TestLargeOnlyThePoolLimitsAnOrdererThatIsApartFromItsQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const orderers = 4
+		w, _ := meshWithRules(t, orderers+1, asItIs)
+		defer w.stop()
+		w.partition.Store(new(func(from, to net.Addr) bool {
+			a, b := simlinks.Host(from), simlinks.Host(to)
+			return a < orderers && b < orderers && a/2 != b/2
+		}))
+		time.Sleep(time.Minute) // virtual
+
+		c := w.sequenceAt(0, 50_000)
+		for range 8 {
+			c.send(10)
+		}
+		if c.refused > 0 {
+			t.Errorf("%d transactions are refused, and %d accepted; the status: %s", c.refused, c.accepted, w.nodes[0].DegradedReason())
 		}
 	})
 }

@@ -105,7 +105,9 @@ func (w *catchupWatch) cannotVoteYet() error {
 // updateStanding tells the driver and the pool what this node knows of the orderers.
 func (n *Node) updateStanding(ctx context.Context) error {
 	for ticks := time.Tick(ordererCheckInterval); await(ctx, ticks); {
-		n.driver.SetOutage(!n.monitor.reachesQuorum())
+		isOutage := n.monitor.isOutage()
+		n.driver.SetOutage(isOutage)
+		n.pressure.isOutage.Store(isOutage)
 
 		isCurrent := n.hasCurrentRules()
 		n.isCurrent.Store(isCurrent)

@@ -12,7 +12,6 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
-	"grapevine/testnet/local"
 )
 
 // tunnel carries UDP and TCP from one client to a node on loopback. It loses UDP packets above a size, whereas TCP adapts.
@@ -22,24 +21,39 @@ type tunnel struct {
 	maxPayload atomic.Int64
 }
 
-func freePort() int { return testkit.Must(local.FreePorts(1))[0] }
+var portsTried atomic.Int64
+
+// listenOnOnePort opens a TCP and a UDP socket. Their port lies above those of testnets, and below those that the system assigns.
+func listenOnOnePort() (net.Listener, net.PacketConn, error) {
+	const first, count = 32_701, 60
+	address := fmt.Sprint("127.0.0.1:", first+portsTried.Add(1)%count)
+	tcp, err := net.Listen("tcp4", address)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	udp, err := net.ListenPacket("udp4", address)
+	if err != nil {
+		tcp.Close()
+	}
+	return tcp, udp, err
+}
 
 func newTunnel(t *testing.T) *tunnel {
-	tcp, err := net.Listen("tcp4", fmt.Sprint("127.0.0.1:", freePort()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { tcp.Close() })
+	tun := &tunnel{}
+	testkit.WaitNoError(t, "a port is free", func() (err error) {
+		tun.tcp, tun.udp, err = listenOnOnePort()
+		return err
+	})
+	t.Cleanup(tun.close)
 
-	udp, err := net.ListenPacket("udp4", tcp.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { udp.Close() })
-
-	tun := &tunnel{udp: udp, tcp: tcp}
 	tun.maxPayload.Store(1500 - 28)
 	return tun
+}
+
+func (tun *tunnel) close() {
+	tun.tcp.Close()
+	tun.udp.Close()
 }
 
 func (tun *tunnel) port() int { return tun.tcp.Addr().(*net.TCPAddr).Port }
@@ -86,11 +100,13 @@ func (tun *tunnel) carryTCP(port int) {
 }
 
 // listenOnLoopback gives a node real sockets, and returns their port.
-func listenOnLoopback(c *node.Config) (port int) {
-	port = freePort()
+func listenOnLoopback(t *testing.T, c *node.Config) (port int) {
+	free := newTunnel(t)
+	free.close()
+
 	c.ListenPacket, c.SourceIP = nil, nil
-	c.Listen = []string{fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1", port), fmt.Sprint("/ip4/127.0.0.1/tcp/", port)}
-	return port
+	c.Listen = []string{free.address(), fmt.Sprint("/ip4/127.0.0.1/tcp/", free.port())}
+	return free.port()
 }
 
 // A member's route fails over to a tunnel with an MTU of 1,280 bytes. QUIC's handshake does not fit, but its keepalives do.
@@ -99,7 +115,7 @@ func TestLargeMemberFallsBackToTCPInANarrowTunnel(t *testing.T) {
 	const orderer, member = 0, 1
 	tun, deadEnd := newTunnel(t), newTunnel(t)
 	w := openNodes(t, 2, usualLink, func(i int, c *node.Config) {
-		port := listenOnLoopback(c)
+		port := listenOnLoopback(t, c)
 		if i == member {
 			c.Advertise = []string{deadEnd.address()}
 			c.Bootstrap = []string{tun.address() + "/p2p/" + genesis.PeerID(nodeKey(orderer).Public())}

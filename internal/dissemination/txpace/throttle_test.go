@@ -99,3 +99,15 @@ func TestOutageWithoutABacklogExcusesNoFullLinks(t *testing.T) {
 		t.Error("the peer admits transactions behind held ones")
 	}
 }
+
+func TestQueueThatDrainsIsNotStanding(t *testing.T) {
+	for last, want := range map[time.Duration]time.Duration{2900 * time.Millisecond: 2900 * time.Millisecond, 2 * time.Second: 0} {
+		now := time.Unix(1000, 0)
+		throttle := NewThrottle(now)
+		throttle.standing(now, 3*time.Second)
+
+		if got := throttle.standing(now.Add(standingAfter), last); got != want {
+			t.Errorf("the delay falls from 3s to %v, of which %v are standing, want %v", last, got, want)
+		}
+	}
+}

@@ -27,6 +27,7 @@ type linkFlags struct {
 	changes  []func(*link.Link)
 	given    []string // describes each change
 	hasQueue bool
+	isForUp  bool
 }
 
 func addLinkFlags(flags *pflag.FlagSet) *linkFlags {
@@ -128,13 +129,16 @@ func (f *linkFlags) apply(t *emulation.Table, peers []int) {
 	}
 }
 
-// changed returns a link with the flags' values. A queue that has its default follows the bandwidth.
+// changed returns a link with the flags' values. A queue that has its default follows the bandwidth. Only up lengthens it, for the
+// handshakes.
 func (f *linkFlags) changed(l link.Link) link.Link {
 	hasDefaultQueue := !f.hasQueue && l.Queue == defaultQueue(l)
 	for _, change := range f.changes {
 		change(&l)
 	}
-	if hasDefaultQueue {
+
+	mayFollow := f.isForUp || defaultQueue(l) < l.Queue
+	if hasDefaultQueue && mayFollow {
 		l.Queue = defaultQueue(l)
 	}
 	return l
@@ -155,6 +159,7 @@ func (f *linkFlags) prepare(ctx context.Context, dir emulation.Dir, n *local.Net
 		return err
 	}
 
+	f.isForUp = true
 	_, err := dir.Change(ctx, func(t *emulation.Table) {
 		t.Usual = f.changed(t.Usual)
 		f.apply(t, n.All())

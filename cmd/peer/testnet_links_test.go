@@ -62,6 +62,21 @@ func TestOnlyTheDefaultQueueFollowsTheBandwidth(t *testing.T) {
 	}
 }
 
+func TestLinkLengthensNoQueueUnasked(t *testing.T) {
+	for _, up := range []string{"--queue 100ms", "--latency 1ms"} {
+		table := testkit.Must(linksAfter(t, up).Read())
+		var flags linkFlags
+		testkit.NoError(t, flags.setBandwidth("256kbit"))
+
+		flags.apply(table, []int{0})
+
+		queue := table.Peers[0].Link.Queue
+		if queue != 100*time.Millisecond {
+			t.Errorf("after up %s and link --bandwidth 256kbit, the queue is %v, want 100ms", up, queue)
+		}
+	}
+}
+
 func TestJitterIsStoredWherePeersReadIt(t *testing.T) {
 	table := testkit.Must(linksAfter(t, "--jitter 7ms", "--loss 1%").Read())
 	if got := table.Peers[1].Jitter; got != 7*time.Millisecond {

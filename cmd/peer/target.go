@@ -79,7 +79,7 @@ func (t *target) dial() (*api.Client, error) {
 	if running, err := p.Process.Running(); err == nil && !running {
 		return nil, cli.Unreachable(t.downError(n, p))
 	}
-	if p.Process.Paused() {
+	if p.Paused() {
 		return nil, cli.Unreachable(fmt.Errorf("%s is paused: resume it with peer testnet resume %d --dir %s", p.Name(), i, cli.ShellQuoted(*t.dir)))
 	}
 	*t.addr = p.API

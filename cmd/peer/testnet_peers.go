@@ -193,7 +193,7 @@ seconds to connect again.` + peerArgumentHelp + " After pause leader, it is the 
 	return cmd
 }
 
-func (n *network) isPaused(i int) bool { return n.Peers[i].Process.Paused() }
+func (n *network) isPaused(i int) bool { return n.Peers[i].Paused() }
 
 // returnHint returns the advice that brings back a peer that is paused or down.
 func (n *network) returnHint(i int) string {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"grapevine/cmd/internal/cli"
@@ -94,4 +95,30 @@ func TestHealLeaderUndoesCutLeader(t *testing.T) {
 	if strings.Contains(healed, "partition") {
 		t.Errorf("heal leader leaves\n%s", healed)
 	}
+}
+
+func TestAPeerThatAScriptSuspendsIsSilentAndStillCounts(t *testing.T) {
+	testkit.Slow(t)
+	n := newTestnet(t, 2)
+	n.prints(t, "pause 1")
+	n.prints(t, "resume") // an earlier pause makes no difference
+
+	testkit.NoError(t, syscall.Kill(n.pids(t)[1], syscall.SIGSTOP))
+	var status string
+	clitest.Eventually(t, func() bool {
+		status = n.do(t, "status", "-o", "json").Want(t, cli.ExitOK).Out
+		return strings.Contains(status, `"silent"`) || strings.Contains(status, `"paused"`)
+	}, "the peer still answers")
+	if strings.Contains(status, `"paused"`) {
+		t.Errorf("want the state silent in\n%s", status)
+	}
+
+	opened := testkit.Must(openNetwork(n.dir))
+	defer opened.close()
+	_, ignored, err := opened.runningPeers()
+	if err != nil || len(ignored) > 0 {
+		t.Errorf("report, check and submit --wait ignore the peers %v: %v", ignored, err)
+	}
+
+	n.prints(t, "resume 1", "peer 1 is resumed")
 }

@@ -339,7 +339,7 @@ func (n *network) status(ctx context.Context, i int) (peerStatus, *apipb.GetStat
 		return s, nil, err
 	}
 	s.PID, s.Memory = p.Process.PID, p.Process.Memory()
-	if p.Process.Paused() {
+	if p.Paused() {
 		s.State = "paused"
 		return s, nil, nil
 	}

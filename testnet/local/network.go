@@ -242,7 +242,7 @@ func (n *Network) All() []int {
 
 // Paused returns the indices of the paused peers.
 func (n *Network) Paused() []int {
-	return slices.DeleteFunc(n.All(), func(i int) bool { return !n.Peers[i].Process.Paused() })
+	return slices.DeleteFunc(n.All(), func(i int) bool { return !n.Peers[i].Paused() })
 }
 
 // timedOut returns the cause of a context that ends after patience.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -47,15 +48,15 @@ func (n *Network) checkRunning(p Peer) error {
 	return fmt.Errorf("%s %w: %s", p.Name(), ErrNotRunning, n.advice("start", p))
 }
 
-// checkActive returns an error if a peer is down or paused.
+// checkActive returns an error if a peer is down, or anybody has suspended it.
 func (n *Network) checkActive(p Peer) error {
-	if p.Process.Paused() {
+	if p.Process.isSuspended() {
 		return errkind.Refusedf("%s is paused: %s", p.Name(), n.advice("resume", p))
 	}
 	return n.checkRunning(p)
 }
 
-func (n *Network) checkPaused(p Peer) error {
+func (n *Network) checkSuspended(p Peer) error {
 	if n.checkActive(p) == nil {
 		return fmt.Errorf("%s is not paused, but %w", p.Name(), ErrRunning)
 	}
@@ -67,7 +68,7 @@ func (n *Network) checkStartable(p Peer) error {
 	if err := n.errCopyRunning(); err != nil {
 		return err
 	}
-	if p.Process.Paused() {
+	if p.Paused() {
 		return fmt.Errorf("%s is %w, but paused: %s", p.Name(), ErrRunning, n.advice("resume", p))
 	}
 
@@ -186,6 +187,23 @@ func Pause(dir string, peers []int) error {
 	})
 }
 
+// Paused says whether Pause has suspended the peer. Commands leave such a peer out. They still ask one that something else has
+// suspended, so that checks do not pass without it.
+func (p Peer) Paused() bool {
+	if !p.Process.isSuspended() {
+		return false
+	}
+
+	actions, _ := actionlog.Read(filepath.Dir(p.Home)) // at worst, the peer is asked in vain
+	for _, a := range slices.Backward(actions) {
+		isAboutProcess := a.Kind == actionlog.Pause || a.Kind == actionlog.Resume || a.Kind == actionlog.Start
+		if isAboutProcess && slices.Contains(a.Peers, p.Index) {
+			return a.Kind == actionlog.Pause
+		}
+	}
+	return false
+}
+
 // awaitPaused waits for the effect of SIGSTOP, which a process takes only when it next runs.
 func (n *Network) awaitPaused(p Peer) error {
 	deadline := time.Now().Add(killPatience)
@@ -200,7 +218,7 @@ func (n *Network) awaitPaused(p Peer) error {
 
 // Resume lets paused peers continue. It does not wait until they have the blocks that they have missed.
 func Resume(dir string, peers []int) error {
-	return changePeers(dir, peers, (*Network).checkPaused, func(n *Network) error {
+	return changePeers(dir, peers, (*Network).checkSuspended, func(n *Network) error {
 		return errors.Join(n.record(actionlog.Resume, peers...), n.signal(peers, syscall.SIGCONT))
 	})
 }

@@ -62,8 +62,8 @@ func fromStat(pid int, stat []byte) (Process, error) {
 	return Process{pid, fields[19] + " ticks after boot " + strings.TrimSpace(string(boot))}, nil
 }
 
-// Paused says whether a signal has suspended the process.
-func (p Process) Paused() bool {
+// isSuspended says whether a signal has suspended the process.
+func (p Process) isSuspended() bool {
 	running, _ := p.Running()
 	if !running {
 		return false
@@ -71,7 +71,7 @@ func (p Process) Paused() bool {
 
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID))
 	if err != nil {
-		return isPausedByPS(p.PID)
+		return isSuspendedByPS(p.PID)
 	}
 	afterName := stat[bytes.LastIndexByte(stat, ')')+1:]
 	return bytes.HasPrefix(afterName, []byte(" T"))
@@ -309,7 +309,7 @@ func (n *Network) chainHeight(ctx context.Context, i int) uint64 {
 // readyHeight returns the height of a peer's chain, or 0 unless the peer runs, answers and is ready.
 func (p Peer) readyHeight(ctx context.Context) uint64 {
 	running, _ := p.Process.Running()
-	if !running || p.Process.Paused() {
+	if !running || p.Process.isSuspended() {
 		return 0
 	}
 	client := api.Dial(p.API)

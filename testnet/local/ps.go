@@ -30,8 +30,8 @@ func fromPS(pid int) (Process, error) {
 	return Process{pid, strings.TrimSpace(started) + utcSuffix}, nil
 }
 
-// isPausedByPS is Process.Paused on systems without /proc.
-func isPausedByPS(pid int) bool {
+// isSuspendedByPS is Process.isSuspended on systems without /proc.
+func isSuspendedByPS(pid int) bool {
 	state, err := exec.Command("ps", "-o", "state=", "-p", strconv.Itoa(pid)).Output()
 	return err == nil && strings.HasPrefix(strings.TrimSpace(string(state)), "T")
 }

@@ -15,6 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/home/appgenesis"
 	"grapevine/internal/p2p/emulation"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
@@ -206,7 +207,7 @@ func testnetUp() *cobra.Command {
 		}
 		delete(cfg.Settings, "app") // this command's --app is not the setting
 		if *fresh {
-			if err := discardTestnet(*dir); err != nil {
+			if err := discardTestnet(cfg); err != nil {
 				return testnetError(err)
 			}
 		}
@@ -224,13 +225,19 @@ var settingsOfTheTestnet = []string{
 // stopTimeout is how long peers may take to stop before they are killed, unless a flag says otherwise.
 const stopTimeout = 10 * time.Second
 
-// discardTestnet stops and deletes the testnet in a directory, if there is one.
-func discardTestnet(dir string) error {
-	_, err := local.Down(dir, stopTimeout)
+// discardTestnet stops and deletes the testnet that cfg replaces, if there is one. A mistyped --app-genesis leaves it alone.
+func discardTestnet(cfg local.Config) error {
+	if cfg.AppGenesis != "" {
+		if _, err := appgenesis.Read(cfg.AppGenesis); err != nil {
+			return err
+		}
+	}
+
+	_, err := local.Down(cfg.Dir, stopTimeout)
 	if err != nil && !errors.Is(err, local.ErrNone) {
 		return err
 	}
-	return local.Remove(dir)
+	return local.Remove(cfg.Dir)
 }
 
 // checkAppFlags checks the values of --app and --gateway.

@@ -49,6 +49,9 @@ func TestAddedPeersJoinThroughOneMemberAndStay(t *testing.T) {
 		t.Errorf("after a restart with other logs, the settings are %+v", s)
 	}
 
+	n.do(t, "up", "--fresh", "--app-genesis", "mistyped.json").Want(t, cli.ExitNotFound, "mistyped.json")
+	n.prints(t, "check --acknowledged"+timeout, "3 ledgers at height 1 agree")
+
 	pids := n.pids(t)
 	n.prints(t, "up --fresh -n 1"+timeout, "1 peer is up")
 	clitest.CheckExited(t, pids)

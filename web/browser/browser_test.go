@@ -159,7 +159,9 @@ func killed(t *testing.T, p *page, dir string, gone local.Peer) {
 	}
 	p.await(t, fmt.Sprintf(`document.querySelector("#state .trouble")?.textContent.includes(%q)`, gone.ID[len(gone.ID)-8:]))
 	t.Logf("it is shown after %.1f s", time.Since(begun).Seconds())
-	p.await(t, fmt.Sprintf(`document.querySelector("#peers-rows .absent a").title === %q`, gone.ID))
+
+	// The page may call it behind before the failure detector has a verdict.
+	p.await(t, fmt.Sprintf(`document.querySelector("#peers-rows .absent a")?.title === %q`, gone.ID))
 	p.await(t, `document.querySelector("#peers-rows .absent").cells[3].textContent === "unknown"`)
 }
 

@@ -172,7 +172,7 @@ func TestLargeOrderersWithImportedKeysNameTheMissingMembers(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		reason := fmt.Sprint(w.nodes[0].Ready())
-		if !strings.Contains(reason, "4 of the 10 peers") || !strings.HasSuffix(reason, "start them") {
+		if !strings.Contains(reason, "4 of the 10 peers") || !strings.HasSuffix(reason, "start them, or if they run, let them connect to this peer") {
 			t.Errorf("the orderer reports: %s", reason)
 		}
 	})

@@ -80,7 +80,7 @@ func (a *announcer) push(now time.Time, b *entry, from wire.PeerID, sending Send
 	a.announce(b, from, to)
 }
 
-// fanout returns the number of neighbours to which an announcement is sent, unless push has a reason for another.
+// fanout returns the usual number of neighbours that get an announcement. The method push has the exceptions.
 func (v *view) fanout() int {
 	if v.cfg.Fanout > 0 {
 		return v.cfg.Fanout

@@ -223,7 +223,7 @@ func Resume(dir string, peers []int) error {
 	})
 }
 
-// signal sends a signal to those of the peers that run.
+// signal sends a signal to each given peer that is running.
 func (n *Network) signal(peers []int, s syscall.Signal) error {
 	var errs []error
 	for _, i := range peers {

@@ -65,7 +65,7 @@ func readExcerpt(p local.Peer, height uint64) (*excerpt, error) {
 	return e, err
 }
 
-// add reads the next line of the log. It skips a line whose attributes have other types.
+// add reads the next line of the log. It skips a line whose attributes have unexpected types.
 func (e *excerpt) add(line report.Line) {
 	isAwaited := e.accepted == nil
 	switch line.Msg {

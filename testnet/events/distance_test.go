@@ -40,3 +40,12 @@ func TestLargeFastLinksNeedNoDistantRelays(t *testing.T) {
 		t.Errorf("the p99 is %v ms, want clearly less than the detour of 100 ms", p99)
 	}
 }
+
+// The first batches are slow, since the congestion windows still grow. That must not send the later ones through the distant orderer.
+func TestLargeColdConnectionsDoNotEndTheUseOfNearRelays(t *testing.T) {
+	s := testkit.Must(scenario.Find("../bench/load/distant-orderer.toml"))
+
+	if p50 := runLoad(t, s).Txs.OwnP50; p50 > 100 {
+		t.Errorf("the p50 is %v ms, want clearly less than the detour of 140 ms", p50)
+	}
+}

@@ -13,7 +13,7 @@ import (
 
 // A batch waits for its slowest slice, so one distant relay would delay every batch of a region. But the near relays upload
 // what the distant ones are spared, and the rate of their links is unknown. So an origin omits as many distant relays as
-// cost each of the others little. It omits more only while its batches commit sooner than a slice could return from those.
+// cost each of the others little. It omits more only while its batches commit sooner than they could with those.
 const (
 	// A relay's upload may grow by spareShare, or by spareRate if that is more. The latter is in bytes a second: 1 Mbit/s.
 	spareShare = 0.25
@@ -22,6 +22,9 @@ const (
 	burstTime = 100 * time.Millisecond
 	// A relay that is not needed is still used if it is at most a quarter and nearMargin more distant than the needed ones.
 	nearMargin = 10 * time.Millisecond
+	// shortcutDelays is what a commit may take with the nearer half, in one-way delays to the omitted relays. Those would add two
+	// delays, and at best halve the rest, so they gain nothing below four. The fourth is a margin for growing queues.
+	shortcutDelays = 3
 )
 
 // SetDistance sets the latest estimate of the one-way delay to a neighbour.
@@ -34,7 +37,7 @@ func (c *Core) SetDistance(id wire.PeerID, delay time.Duration) {
 // shortcut is an origin's attempt to do with the nearer half of the hubs, whatever the load.
 type shortcut struct {
 	watched block.ID  // a transaction that has taken it, and is not committed
-	dueAt   time.Time // when that one has gained nothing by it; zero: none is watched
+	dueAt   time.Time // when that one has taken too long; zero: none is watched
 	backOff
 }
 
@@ -47,7 +50,7 @@ func (c *Core) chooseRelays(now time.Time, batch []*block.Tx) []*neighbour {
 	takesShortcut := len(relays) < len(within(c.relays(now), horizon))
 	if takesShortcut && c.shortcut.dueAt.IsZero() {
 		c.shortcut.watched = batch[0].ID()
-		c.shortcut.dueAt = now.Add(2 * horizon)
+		c.shortcut.dueAt = now.Add(shortcutDelays * horizon)
 	}
 	return relays
 }
@@ -62,7 +65,7 @@ func (c *Core) Committed(now time.Time, list []*block.Tx) {
 	}
 }
 
-// checkShortcut gives up the shortcut for a while if it has gained nothing.
+// checkShortcut gives up the shortcut for a while if the watched transaction is late.
 func (c *Core) checkShortcut(now time.Time) {
 	if deadline.Due(c.shortcut.dueAt, now) {
 		c.shortcut.dueAt = time.Time{}

@@ -79,10 +79,11 @@ func TestNearRelaysCarryAnyLoadWhileThatIsFaster(t *testing.T) {
 		wantRelays   int
 	}{
 		{"a quick commit", 0, distance, 5},
-		{"one that is as slow as the detour", 0, 2 * distance, 8},
+		{"one that takes as long as the detour alone", 0, 2 * distance, 5},
+		{"a slower one", 0, 3 * distance, 8},
 		{"a quick one with all relays", time.Second, distance, 8},
 		{"a quick one later", keepFor, distance, 5},
-		{"a relapse", 0, 2 * distance, 8},
+		{"a relapse", 0, 3 * distance, 8},
 		{"the same pause again", keepFor, distance, 8},
 	} {
 		m.now = m.now.Add(step.pause)

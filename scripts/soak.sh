@@ -39,8 +39,8 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --companies
        scripts/soak.sh --deploy [PART…]
        scripts/soak.sh [-n PEERS] [--rate R] [--duration D] [--size B] [--kill]
-                       [--upgrade REVISION [--leader first|last]] [--restores N] [--peer I]
-                       [--dir DIR] [-- FLAGS OF testnet up]
+                       [--upgrade REVISION [--leader first|last] [--rollback]]
+                       [--restores N] [--peer I] [--dir DIR] [-- FLAGS OF testnet up]
 
   --long        instead of a testnet: the tests named TestSoak…, some of them larger than
                 in scripts/test.sh
@@ -150,6 +150,8 @@ Usage: scripts/soak.sh --long
                 penalize another. Orderers of Raft then switch to BFT, and no block may be
                 more than 1 s late. It needs curl
   --leader WHEN with --upgrade: the orderer that leads at each step is upgraded first, or last
+  --rollback    with --upgrade: afterwards return to the earlier program in the same way.
+                Orderers of Raft then keep it
   --restores N  N times, instead of a duration: SIGKILL a peer chosen at random, orderer
                 included, put an old copy of its home in its home's place, and start it.
                 Transactions are submitted to those alone that keep their homes meanwhile
@@ -161,7 +163,7 @@ Examples:
   scripts/soak.sh -n 7 --rate 200 --duration 2m --kill
   scripts/soak.sh -n 5 --kill --peer 0 -- --mode pull
   scripts/soak.sh -n 5 --rate 100 --restores 50
-  scripts/soak.sh -n 5 --rate 100 --upgrade a0328b3f
+  scripts/soak.sh -n 5 --rate 100 --upgrade a0328b3f --rollback
   scripts/soak.sh -n 7 --rate 100 --upgrade d6b3c6dd -- --orderers 4
   scripts/soak.sh -n 7 --rate 100 --upgrade 22b5d6b7 --leader first -- --orderers 4
   scripts/soak.sh --byzantine 10 --kinds killed,paused
@@ -372,7 +374,7 @@ scenarios() {
 	exit "$code"
 }
 
-peers=20 rate=500 duration=30s size=250 kills=false victim='' dir='' restores='' earlier='' leader='' late=false penalized=false
+peers=20 rate=500 duration=30s size=250 kills=false victim='' dir='' restores='' earlier='' leader='' rollback=false late=false penalized=false
 while (($#)); do
 	case $1 in
 	-n | --rate | --duration | --size | --peer | --dir | --restores | --upgrade | --leader)
@@ -391,6 +393,7 @@ while (($#)); do
 		shift
 		;;
 	--kill) kills=true ;;
+	--rollback) rollback=true ;;
 	--long) alone "$@" && long ;;
 	--vulnerabilities) alone "$@" && { vulnerabilities; exit; } ;;
 	--manual) alone "$@" && exec go test -count=1 -run '^TestSoak' -timeout 60m ./cmd/internal/manualtest -third-party ;;
@@ -433,6 +436,7 @@ done
 check
 [[ -z $earlier ]] || git rev-parse --quiet --verify "$earlier^{commit}" >/dev/null || die "--upgrade $earlier: there is no such revision here"
 [[ -z $leader || -n $earlier && $leader =~ ^(first|last)$ ]] || die "--leader $leader: want first or last, and --upgrade"
+if $rollback && [[ -z $earlier ]]; then die '--rollback needs --upgrade'; fi
 say() { printf '\n== %s\n' "$*"; }
 go build -o bin/peer ./cmd/peer
 temporary=''
@@ -447,6 +451,7 @@ if [[ -n $earlier ]]; then
 	mkdir -p "$dir/program" "$dir/source"
 	git archive "$earlier" | tar -C "$dir/source" -xf -
 	go build -C "$dir/source" -buildvcs=false -o "$program" ./cmd/peer
+	cp "$program" "$program.earlier"
 	rm -r -- "$dir/source"
 fi
 
@@ -566,11 +571,11 @@ penalties() {
 	! grep '^grapevine_p2p_offences_total.* [1-9]' <<<"$metrics" | sed "s/^/peer $1: /"
 }
 
-# upgrade stops each peer in order and starts it with today's program, while the load goes on.
-upgrade() {
+# replace_program FILE VERB stops each peer in order and starts it with another program, while the load goes on.
+replace_program() {
 	local i pid leads old
 	for ((i = 0; i < peers; i++)); do old[i]=$i; done
-	cp bin/peer "$program.new"
+	cp "$1" "$program.new"
 	mv "$program.new" "$program" # what runs keeps the earlier one
 	while ((${#old[@]})); do
 		sleep 2 # of the load, in a network of both
@@ -583,13 +588,17 @@ upgrade() {
 			i=$(printf '%s\n' "${old[@]}" | sed -n 1p)
 		fi
 		unset 'old[i]'
-		echo "upgrading peer $i at height $(height); the leader is peer ${leads:-unknown}"
+		echo "$2 peer $i at height $(height); the leader is peer ${leads:-unknown}"
 		penalties "$i" || penalized=true
 		pid=$(net status -o json | tr '{' '\n' | sed -n "s/^\"peer\":$i,.*\"pid\":\([0-9]*\).*/\1/p")
 		kill "$pid"
 		while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
 		net start "$i"
 	done
+
+	sleep 2 # of the load, with the last peer too
+	for ((i = 0; i < peers; i++)); do penalties "$i" || penalized=true; done
+	bin/peer members --dir "$dir" --peer 0 # shows each peer's release
 }
 
 if [[ -n $earlier ]]; then
@@ -598,11 +607,12 @@ if [[ -n $earlier ]]; then
 	load=$!
 	until (($(height) > 1)); do kill -0 "$load" && sleep 0.2; done
 	began=$(height)
-	upgrade
-	sleep 2
-	for ((i = 0; i < peers; i++)); do penalties "$i" || penalized=true; done
+	replace_program bin/peer upgrading
 	upgraded=$(height) switched=''
-	if grep -q '"type": *"raft"' "$dir/peer-0/genesis.json"; then
+	if $rollback; then
+		say "returning to the program of $earlier, under load"
+		replace_program "$program.earlier" 'rolling back'
+	elif grep -q '"type": *"raft"' "$dir/peer-0/genesis.json"; then
 		say 'switching from Raft to BFT, under load'
 		api=$(sed -n 's/.*"api": "\(.*\)".*/\1/p' "$dir/testnet.json" | tail -n 1)
 		bin/peer chain propose --ordering bft --key "$dir/administrator.key" --submit --api "$api"

@@ -84,8 +84,7 @@ func (q *Queue) begin(ctx context.Context, bytes int) (done func(), err error) {
 	}
 	q.groupRest -= bytes
 
-	q.work.begin(time.Now())
-	return q.work.end, nil
+	return q.work.begin(time.Now(), bytes), nil
 }
 
 // awaitProcessor leaves the processors to the work under way, before a submission with so many bytes.

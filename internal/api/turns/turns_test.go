@@ -66,10 +66,10 @@ func TestSubmissionIsWorkUntilItIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue(0, always)
 		for range manyRunning - 2 {
-			waitOf(t, q, 1)
+			waitOf(t, q, groupBytes)
 		}
-		first, _ := q.NewLane().Await(t.Context(), 1)
-		second, _ := q.NewLane().Await(t.Context(), 1)
+		first, _ := q.NewLane().Await(t.Context(), groupBytes)
+		second, _ := q.NewLane().Await(t.Context(), groupBytes)
 		if waitOf(t, q, groupBytes) == 0 {
 			t.Error("a submission does not wait for the running ones")
 		}
@@ -82,6 +82,22 @@ func TestSubmissionIsWorkUntilItIsDone(t *testing.T) {
 	})
 }
 
+func TestManySmallSubmissionsMayWaitForASlowDisk(t *testing.T) {
+	for bytes, want := range map[int]int{370: 256, 1 << 10: 128, 1 << 20: 32} {
+		var w work
+		now := time.Unix(1, 0)
+
+		running := 0
+		for !w.isMuch(now, 0, now) {
+			w.begin(now, bytes)
+			running++
+		}
+		if running != want {
+			t.Errorf("%d running submissions of %d bytes are much work, want %d", running, bytes, want)
+		}
+	}
+}
+
 func TestYoungPoolIsMuchWorkOnlyIfManySubmissionsHaveFilledIt(t *testing.T) {
 	var w work
 	oldest := time.Unix(1, 0)
@@ -90,8 +106,8 @@ func TestYoungPoolIsMuchWorkOnlyIfManySubmissionsHaveFilledIt(t *testing.T) {
 		if w.isMuch(now, 100*backlogBytes, oldest) {
 			t.Fatalf("%d submissions are much work", i)
 		}
-		w.begin(now)
-		w.end()
+		end := w.begin(now, 1)
+		end()
 	}
 
 	if !w.isMuch(now, 1, oldest) {

@@ -90,3 +90,15 @@ func TestFollowerSendsItsSignatureOrTheSeal(t *testing.T) {
 		t.Errorf("without the signature the seal goes to %v, want all neighbours", got)
 	}
 }
+
+func TestFollowerSendsBothWhileEverySignatureIsNeeded(t *testing.T) {
+	e, m := withUnsealedBlock(11)
+	e.SetOrderers(message.Orderers{NeedSeal: true, Threshold: 3, Peers: map[block.PublicKey]wire.PeerID{{1}: "leader", {2}: "a", {3}: "down"}})
+	e.PartlySealed("", m)
+	e.Effects()
+
+	e.Sealed(start, "", m)
+	if got := receiversOfSeals(e); len(got) != 10 {
+		t.Errorf("the seal goes to %v, want all neighbours", got)
+	}
+}

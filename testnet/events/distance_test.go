@@ -15,6 +15,7 @@ func TestLargeOnlyTheDistancesOnTheWayCount(t *testing.T) {
 		{"distant-member", 30, 110},
 		{"distant-quorum", 100, 100},
 		{"narrow-regions", 330, 330}, // its near relays cannot carry the load alone
+		{"narrow-near-relay", 450, 450},
 	} {
 		s := testkit.Must(scenario.Find("../bench/load/" + c.name + ".toml"))
 
@@ -33,7 +34,7 @@ func TestLargeManyOrderersSendFewSeals(t *testing.T) {
 	}
 }
 
-func TestLargeFastLinksNeedNoDistantRelays(t *testing.T) {
+func TestLargeEdgesNeedNoDistantHub(t *testing.T) {
 	s := testkit.Must(scenario.Find("../bench/load/distant-hub.toml"))
 
 	if p99 := runLoad(t, s).Txs.OwnP99; p99 > 70 {
@@ -41,8 +42,7 @@ func TestLargeFastLinksNeedNoDistantRelays(t *testing.T) {
 	}
 }
 
-// The first batches are slow, since the congestion windows still grow. That must not send the later ones through the distant orderer.
-func TestLargeColdConnectionsDoNotEndTheUseOfNearRelays(t *testing.T) {
+func TestLargeFourPeersNeedNoDistantRelay(t *testing.T) {
 	s := testkit.Must(scenario.Find("../bench/load/distant-orderer.toml"))
 
 	if p50 := runLoad(t, s).Txs.OwnP50; p50 > 100 {

@@ -6,18 +6,18 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/block"
-	"grapevine/dissemination/deadline"
 	"grapevine/p2p/wire"
 )
 
 // A batch waits for its slowest slice, so one distant relay would delay every batch of a region. But the near relays upload
-// what the distant ones are spared, and the rate of their links is unknown. So an origin omits as many distant relays as
-// cost each of the others little. It omits more only while its batches commit sooner than they could with those.
+// what the distant ones are spared, and the rate of their links is unknown. To probe it would be costly: the loss on a full
+// uplink slows its long connections for seconds, and the origin does not see that. So the rule depends only on the load.
 const (
-	// A relay's upload may grow by spareShare, or by spareRate if that is more. The latter is in bytes a second: 1 Mbit/s.
-	spareShare = 0.25
-	spareRate  = 1e6 / 8
+	// An origin may always omit one of relaysPerOmitted relays. The others then upload a third more.
+	relaysPerOmitted = 4
+	// It may omit more while that costs each of the others at most spareRate, in bytes a second: 0.5 Mbit/s. The estimate
+	// of the load lags, so a new load of any size passes for a light one at first.
+	spareRate = 0.5e6 / 8
 	// A single batch counts as the load of burstTime, since narrow links take longer for a large one than a detour does.
 	burstTime = 100 * time.Millisecond
 	// A relay that is not needed is still used if it is at most a quarter and nearMargin more distant than the needed ones.
@@ -34,66 +34,31 @@ func (c *Core) SetDistance(id wire.PeerID, delay time.Duration) {
 	}
 }
 
-// shortcut is an origin's attempt to do with the nearer half of the hubs, whatever the load.
-type shortcut struct {
-	watched block.ID  // a transaction that has taken it, and is not committed
-	dueAt   time.Time // when that one has taken too long; zero: none is watched
-	backOff
-}
-
-// chooseRelays returns the relays for a batch, and judges the shortcut.
-func (c *Core) chooseRelays(now time.Time, batch []*block.Tx) []*neighbour {
-	c.checkShortcut(now)
-	relays := c.nearRelays(now)
-
-	horizon := c.horizon(now)
-	takesShortcut := len(relays) < len(within(c.relays(now), horizon))
-	if takesShortcut && c.shortcut.dueAt.IsZero() {
-		c.shortcut.watched = batch[0].ID()
-		c.shortcut.dueAt = now.Add(shortcutDelays * horizon)
-	}
-	return relays
-}
-
-// Committed handles the transactions of a block.
-func (c *Core) Committed(now time.Time, list []*block.Tx) {
-	c.checkShortcut(now)
-
-	isWatched := func(t *block.Tx) bool { return t.ID() == c.shortcut.watched }
-	if !c.shortcut.dueAt.IsZero() && slices.ContainsFunc(list, isWatched) {
-		c.shortcut.dueAt = time.Time{}
-	}
-}
-
-// checkShortcut gives up the shortcut for a while if the watched transaction is late.
-func (c *Core) checkShortcut(now time.Time) {
-	if deadline.Due(c.shortcut.dueAt, now) {
-		c.shortcut.dueAt = time.Time{}
-		c.shortcut.fail(now, keepFor)
-	}
-}
-
-// nearRelays returns the relays that get this peer's next slices.
-func (c *Core) nearRelays(now time.Time) []*neighbour {
+// nearRelays returns the relays that get this peer's next slices, and the distance of the last one that the load needs.
+func (c *Core) nearRelays(now time.Time) (near []*neighbour, horizon time.Duration) {
 	relays := c.relays(now)
+	needed := c.neededRelays(now)
+	near, horizon = nearest(relays, needed)
 
-	count := c.leastRelays()
-	if now.Before(c.shortcut.avoidedUntil()) {
-		count = c.neededRelays(now, len(relays))
+	// A small network has no relay to spare, so its leader takes the place of a distant one.
+	canStandIn := c.sparesLeader() && c.LeaderMayRelay() && c.IsRelay(now, c.leader)
+	if !canStandIn {
+		return near, horizon
 	}
-	return within(relays, distanceOf(relays, count))
+
+	withLeader, itsHorizon := nearest(append(relays, c.byID[c.leader]), needed)
+	replacesOne := len(withLeader) <= len(near)
+	if replacesOne {
+		return withLeader, itsHorizon
+	}
+	return near, horizon
 }
 
-// horizon returns the distance within which there are enough relays for the load.
-func (c *Core) horizon(now time.Time) time.Duration {
-	relays := c.relays(now)
-	return distanceOf(relays, c.neededRelays(now, len(relays)))
-}
-
-// within removes the relays that are clearly beyond a distance.
-func within(relays []*neighbour, distance time.Duration) []*neighbour {
-	limit := distance*5/4 + nearMargin
-	return slices.DeleteFunc(relays, func(n *neighbour) bool { return n.distance > limit })
+// nearest returns so many relays and those that are little more distant, in their order, and the distance of the former.
+func nearest(relays []*neighbour, count int) ([]*neighbour, time.Duration) {
+	horizon := distanceOf(relays, count)
+	limit := horizon*5/4 + nearMargin
+	return slices.DeleteFunc(slices.Clone(relays), func(n *neighbour) bool { return n.distance > limit }), horizon
 }
 
 // distanceOf returns the distance that includes so many relays, or all of them.
@@ -110,14 +75,21 @@ func distanceOf(relays []*neighbour, count int) time.Duration {
 	return distances[min(count, len(relays))-1]
 }
 
-// neededRelays returns how many of the available relays the load needs. All origins may choose the same ones.
-func (c *Core) neededRelays(now time.Time, available int) int {
-	load := max(c.received.get(now)+c.published.get(now), float64(c.batchBytes)/burstTime.Seconds())
-	evenUpload := load * float64(max(c.reach.others, len(c.all))) / float64(max(available, 1))
+// neededRelays returns how many relays the load needs. All origins may choose the same ones.
+func (c *Core) neededRelays(now time.Time) int {
+	available := len(c.willingRelays()) // an avoided relay counts as omitted
+	if c.id == c.leader && c.sparesLeader() {
+		available-- // it has one more than any other origin
+	}
+	forAnyLoad := available - available/relaysPerOmitted
 
-	growth := max(spareShare, spareRate/max(evenUpload, 1))
-	needed := int(math.Ceil(float64(available) / (1 + growth)))
-	return max(needed, c.leastRelays())
+	load := max(c.received.get(now)+c.published.get(now), float64(c.batchBytes)/burstTime.Seconds())
+	receivers := max(c.reach.others, len(c.all)) - 1
+	upload := load * float64(receivers)
+	evenShare := upload / float64(max(available, 1))
+	forThisLoad := int(math.Ceil(upload / (evenShare + spareRate)))
+
+	return max(min(forAnyLoad, forThisLoad), c.leastRelays())
 }
 
 // sortByUrgency sorts the receivers of a slice. Several orderers come first, since the other peers have time until the seal. Then the

@@ -26,21 +26,21 @@ func TestDistantRelaysAreUsedOnlyIfTheLoadNeedsThem(t *testing.T) {
 		want             string
 	}{
 		{"equal links", "", "", light, "abcdefgh"},
-		{"one under a heavy load", "h", "", heavy, "abcdefg"},
+		{"a quarter under a heavy load", "gh", "", heavy, "abcdef"},
 		{"several under a light load", "fgh", "", light, "abcde"},
 		{"several under a heavy load", "fgh", "", heavy, "abcdefgh"},
+		{"a failed one counts as omitted", "h", "ab", heavy, "cdefgh"},
 		{"most", "defgh", "", light, "abcdefgh"},
 		{"near ones have failed", "fgh", "ab", light, "cdefgh"},
 	} {
 		m := newMesh(t)
 		o := m.peers[origin]
-		o.shortcut.fail(m.now, time.Second)
 		o.received.add(m.now, c.load)
 		for _, id := range ids(c.distant) {
 			o.SetDistance(id, 2*delay)
 		}
 		for _, id := range ids(c.avoided) {
-			o.byID[id].standing.fail(m.now, time.Second)
+			o.byID[id].standing.fail(m.now, fewRelays)
 		}
 
 		if got := o.Relays(m.now); !slices.Equal(got, ids(c.want)) {
@@ -53,7 +53,6 @@ func TestOneLargeBatchIsAHeavyLoad(t *testing.T) {
 	for bytes, want := range map[int]int{4000: 5, 60_000: 8} {
 		m := newMesh(t)
 		o := m.peers[origin]
-		o.shortcut.fail(m.now, time.Second)
 		for _, id := range ids("fgh") {
 			o.SetDistance(id, 2*delay)
 		}
@@ -65,36 +64,46 @@ func TestOneLargeBatchIsAHeavyLoad(t *testing.T) {
 	}
 }
 
-func TestNearRelaysCarryAnyLoadWhileThatIsFaster(t *testing.T) {
-	const distance = 2 * delay
-	m := newMesh(t)
-	o := m.peers[origin]
-	for _, id := range ids("fgh") {
-		o.SetDistance(id, distance)
-	}
-
-	for _, step := range []struct {
-		what         string
-		pause, takes time.Duration
-		wantRelays   int
+func TestLeaderOfASmallNetworkReplacesADistantRelay(t *testing.T) {
+	for _, c := range []struct {
+		name                        string
+		neighbours                  string
+		distant, avoided, declining string
+		want                        string
 	}{
-		{"a quick commit", 0, distance, 5},
-		{"one that takes as long as the detour alone", 0, 2 * distance, 5},
-		{"a slower one", 0, 3 * distance, 8},
-		{"a quick one with all relays", time.Second, distance, 8},
-		{"a quick one later", keepFor, distance, 5},
-		{"a relapse", 0, 3 * distance, 8},
-		{"the same pause again", keepFor, distance, 8},
+		{name: "equal links", neighbours: "Lab", want: "ab"},
+		{name: "a distant relay", neighbours: "Lab", distant: "b", want: "aL"},
+		{name: "the leader is distant too", neighbours: "Lab", distant: "Lb", want: "ab"},
+		{name: "it has failed", neighbours: "Lab", distant: "b", avoided: "L", want: "ab"},
+		{name: "it declines", neighbours: "Lab", distant: "b", declining: "L", want: "ab"},
+		{name: "the others suffice", neighbours: "Labcd", distant: "d", want: "abc"},
+		{name: "a larger network", neighbours: "Labcde", distant: "de", want: "abcde"},
+		{name: "the origin leads", neighbours: "abc", distant: "c", want: "ab"},
 	} {
-		m.now = m.now.Add(step.pause)
-		o.received.add(m.now, 5_000_000)
-		batch := []*block.Tx{m.tx(batchBytes)}
-		o.Publish(m.now, batch)
+		now := time.Unix(1000, 0)
+		o := New(origin, 1)
+		o.received.add(now, 5_000_000)
 
-		m.now = m.now.Add(step.takes)
-		o.Committed(m.now, batch)
-		if got := o.Relays(m.now); len(got) != step.wantRelays {
-			t.Fatalf("after %s the relays are %v, want %d", step.what, got, step.wantRelays)
+		o.SetLeader(origin)
+		for _, id := range ids(c.neighbours) {
+			o.PeerUp(id, delay, false)
+			if id == leader {
+				o.SetLeader(leader)
+			}
+		}
+
+		for _, id := range ids(c.distant) {
+			o.SetDistance(id, 2*delay)
+		}
+		for _, id := range ids(c.avoided) {
+			o.byID[id].standing.fail(now, fewRelays)
+		}
+		for _, id := range ids(c.declining) {
+			o.byID[id].relaying.Declined = true
+		}
+
+		if got := o.Relays(now); !slices.Equal(got, ids(c.want)) {
+			t.Errorf("%s: the relays are %v, want %s", c.name, got, c.want)
 		}
 	}
 }
@@ -125,5 +134,19 @@ func TestSlicesAreLargerOnLongLinks(t *testing.T) {
 		if got := o.sliceCount(8000, 8); got != want {
 			t.Errorf("on links of %v a batch has %d slices, want %d", linkDelay, got, want)
 		}
+	}
+}
+
+func TestLeaderThatStandsInFailsByOneOverdueSlice(t *testing.T) {
+	now := time.Unix(1000, 0)
+	o := New(origin, 1)
+	o.SetLeader(leader)
+	for _, id := range ids("Lab") {
+		o.PeerUp(id, delay, false)
+	}
+
+	o.noteOverdue(now, o.byID[leader], &sentSlice{at: now})
+	if o.IsRelay(now.Add(maxAvoid/2), leader) || !o.IsRelay(now.Add(maxAvoid), leader) {
+		t.Errorf("the leader is avoided for %v, want %v", o.byID[leader].standing.avoidTime, maxAvoid)
 	}
 }

@@ -22,9 +22,6 @@ const (
 	burstTime = 100 * time.Millisecond
 	// A relay that is not needed is still used if it is at most a quarter and nearMargin more distant than the needed ones.
 	nearMargin = 10 * time.Millisecond
-	// shortcutDelays is what a commit may take with the nearer half, in one-way delays to the omitted relays. Those would add two
-	// delays, and at best halve the rest, so they gain nothing below four. The fourth is a margin for growing queues.
-	shortcutDelays = 3
 )
 
 // SetDistance sets the latest estimate of the one-way delay to a neighbour.

@@ -13,7 +13,7 @@ import (
 // what the distant ones are spared, and the rate of their links is unknown. To probe it would be costly: the loss on a full
 // uplink slows its long connections for seconds, and the origin does not see that. So the rule depends only on the load.
 const (
-	// An origin may always omit one of relaysPerOmitted relays. The others then upload a third more.
+	// Under any load, an origin may omit a quarter of its relays. The others then upload a third more.
 	relaysPerOmitted = 4
 	// It may omit more while that costs each of the others at most spareRate, in bytes a second: 0.5 Mbit/s. The estimate
 	// of the load lags, so a new load of any size passes for a light one at first.

@@ -49,3 +49,14 @@ func TestLargeFourPeersNeedNoDistantRelay(t *testing.T) {
 		t.Errorf("the p50 is %v ms, want clearly less than the detour of 140 ms", p50)
 	}
 }
+
+// A new load passes for a light one at first. If it then fills the near relays' uplinks, they stay behind for many seconds.
+func TestLargeNewLoadSparesNarrowNearRelays(t *testing.T) {
+	s := testkit.Must(scenario.Find("../bench/load/narrow-start.toml"))
+
+	for s.Seed = 1; s.Seed <= 6; s.Seed++ {
+		if p99 := runLoad(t, s).Txs.AllP99; p99 > 3000 {
+			t.Errorf("seed %d: the p99 is %v ms, want at most 3,000", s.Seed, p99)
+		}
+	}
+}

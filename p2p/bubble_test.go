@@ -185,25 +185,6 @@ func (w *world) check(t *testing.T, tag string) {
 	}
 }
 
-// awaitMesh waits until a host sends and receives published messages by GossipSub's mesh, and not only
-// by IHAVE, whose cache expires within seconds. There must be a neighbour with the host in its mesh and
-// in the host's, that is not about to prune it: a peer with more than Dhi prunes at its next heartbeat,
-// and several of these hosts may choose the same one at the same time.
-func (w *world) awaitMesh(t *testing.T, i int) {
-	t.Helper()
-	me := w.nodes[i].topic.tracer
-	for range 60 {
-		for _, n := range w.nodes {
-			if other := n.topic.tracer; me.holds(n.topic.host.self) && other.holds(w.nodes[i].topic.host.self) &&
-				other.meshSize() < meshParams().Dhi {
-				return
-			}
-		}
-		time.Sleep(time.Second)
-	}
-	t.Fatal("a host is not in the mesh after a minute")
-}
-
 // holds reports whether a peer is in the mesh.
 func (t *tracer) holds(p peer.ID) bool {
 	t.mu.Lock()
@@ -257,14 +238,19 @@ func TestStreamIsOpenedWithTheFirstMessage(t *testing.T) {
 // Run.
 func TestHostsInVirtualTime(t *testing.T) {
 	testkit.Slow(t)
+
+	// With more hosts, GossipSub's mesh may exclude one, which may then announce its message only to the host that is cut off.
+	const others = MeshDegree
+
 	synctest.Test(t, func(t *testing.T) {
 		p := newPackets(t)
-		w := newWorld(t, p, 5)
+		w := newWorld(t, p, others+1)
 		time.Sleep(5 * time.Second)
 		for _, n := range w.nodes {
-			if got := len(n.Neighbours()); got != 4 {
-				t.Fatalf("%s has %d neighbours, want 4\n%s", n.ID().Short(), got, n.logs)
+			if got := len(n.Neighbours()); got != others {
+				t.Fatalf("%s has %d neighbours, want %d\n%s", n.ID().Short(), got, others, n.logs)
 			}
+			awaitMesh(t, n, others)
 			for _, p := range n.Neighbours() {
 				path := n.Path(p)
 				testkit.AtMost(t, "measured delay", path.Delay, 30*time.Millisecond)
@@ -278,13 +264,12 @@ func TestHostsInVirtualTime(t *testing.T) {
 		w.check(t, "before ")
 
 		for _, cut := range []time.Duration{5, 20, 26} {
-			w.awaitMesh(t, 4)
-			w.cuts[4].Store(true)
+			w.cuts[others].Store(true)
 			time.Sleep(700 * time.Millisecond)
 			tag := fmt.Sprint("during ", cut, " ")
 			w.sendAll(t, tag) // the messages wait in queues and in QUIC
 			time.Sleep(cut*time.Second - 700*time.Millisecond)
-			w.cuts[4].Store(false)
+			w.cuts[others].Store(false)
 			time.Sleep(30 * time.Second)
 			w.check(t, tag)
 		}
@@ -303,8 +288,8 @@ func TestHostsInVirtualTime(t *testing.T) {
 			if n.err != nil {
 				t.Error(n.err)
 			}
-			if ups, downs := count(n.history(), "up"), count(n.history(), "down"); ups != 4 || downs != 4 {
-				t.Errorf("%s: %d neighbours up and %d down, want 4 and 4", n.ID().Short(), ups, downs)
+			if ups, downs := count(n.history(), "up"), count(n.history(), "down"); ups != others || downs != others {
+				t.Errorf("%s: %d neighbours up and %d down, want %d of each", n.ID().Short(), ups, downs, others)
 			}
 		}
 		p.net.Close()

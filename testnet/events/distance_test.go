@@ -60,3 +60,14 @@ func TestLargeNewLoadSparesNarrowNearRelays(t *testing.T) {
 		}
 	}
 }
+
+// Without the distant relays, the near ones would fall behind by seconds.
+func TestLargeFullLinksUseDistantRelays(t *testing.T) {
+	for _, name := range []string{"distant-full", "distant-full-origin", "distant-full-hubs"} {
+		s := testkit.Must(scenario.Find("../bench/load/" + name + ".toml"))
+
+		if f := runLoad(t, s).Txs; f.AllP99 > 900 || f.Refused > 0 {
+			t.Errorf("%s: the p99 is %v ms, and %d transactions are refused; want at most 900, and none", name, f.AllP99, f.Refused)
+		}
+	}
+}

@@ -69,11 +69,11 @@ func TestDroppedReportIsRepeated(t *testing.T) {
 
 func TestIdleDistantRelayDoesNotHideAFullUplink(t *testing.T) {
 	o := newMeshOrigin("")
-	o.cfg.Delay = func(id wire.PeerID) time.Duration {
+	o.cfg.Path = func(id wire.PeerID) wire.Path {
 		if id == "j" {
-			return 10 * delay
+			return wire.Path{Delay: 10 * delay}
 		}
-		return delay
+		return wire.Path{Delay: delay}
 	}
 	o.SetKnownMembers(o.now, len(meshNeighbours)+1)
 

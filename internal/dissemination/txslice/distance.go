@@ -10,13 +10,14 @@ import (
 )
 
 // A batch waits for its slowest slice, so one distant relay would delay every batch of a region. But the near relays upload
-// what the distant ones are spared, and the rate of their links is unknown. To probe it would be costly: the loss on a full
-// uplink slows its long connections for seconds, and the origin does not see that. So the rule depends only on the load.
+// what the distant ones are spared, and the loss on a full uplink slows its long connections for seconds. So an origin shifts
+// only a small share to them, and only while they show no strain.
 const (
-	// Under any load, an origin may omit a quarter of its relays. The others then upload a third more.
-	relaysPerOmitted = 4
-	// It may omit more while that costs each of the others at most spareRate, in bytes a second: 0.5 Mbit/s. The estimate
-	// of the load lags, so a new load of any size passes for a light one at first.
+	// An origin omits one relay for each peersPerOmitted peers, counting itself and its relays. So a relay's upload grows by
+	// at most half. To double it would overload the relay before that shows.
+	peersPerOmitted = 4
+	// Strained or not, a relay can upload spareRate more, in bytes a second: 0.5 Mbit/s. The estimate of the load lags, so
+	// a new load of any size passes for a light one at first.
 	spareRate = 0.5e6 / 8
 	// A single batch counts as the load of burstTime, since narrow links take longer for a large one than a detour does.
 	burstTime = 100 * time.Millisecond
@@ -34,19 +35,26 @@ func (c *Core) SetDistance(id wire.PeerID, delay time.Duration) {
 // nearRelays returns the relays that get this peer's next slices, and the distance of the last one that the load needs.
 func (c *Core) nearRelays(now time.Time) (near []*neighbour, horizon time.Duration) {
 	relays := c.relays(now)
-	needed := c.neededRelays(now)
+	available := len(c.willingRelays()) // an avoided relay counts as omitted
+	omitted := (available + 1) / peersPerOmitted
+
+	neededUnderStrain := max(c.relaysWithinSpareRate(now, available), c.leastRelays())
+	needed := min(max(available-omitted, c.leastRelays()), neededUnderStrain)
 	near, horizon = nearest(relays, needed)
 
-	// A small network has no relay to spare, so its leader takes the place of a distant one.
-	canStandIn := c.sparesLeader() && c.LeaderMayRelay() && c.IsRelay(now, c.leader)
-	if !canStandIn {
-		return near, horizon
+	// Four peers have no relay to spare, so their leader takes the place of a distant one.
+	canStandIn := omitted == 0 && c.sparesLeader() && c.IsRelay(now, c.leader)
+	if canStandIn {
+		withLeader, itsHorizon := nearest(append(relays, c.byID[c.leader]), needed)
+		replacesOne := len(withLeader) <= len(near)
+		if replacesOne {
+			near, horizon = withLeader, itsHorizon
+		}
 	}
 
-	withLeader, itsHorizon := nearest(append(relays, c.byID[c.leader]), needed)
-	replacesOne := len(withLeader) <= len(near)
-	if replacesOne {
-		return withLeader, itsHorizon
+	isStrained := func(n *neighbour) bool { return n.strain.lasts(now) }
+	if slices.ContainsFunc(near, isStrained) {
+		return nearest(relays, neededUnderStrain)
 	}
 	return near, horizon
 }
@@ -72,21 +80,14 @@ func distanceOf(relays []*neighbour, count int) time.Duration {
 	return distances[min(count, len(relays))-1]
 }
 
-// neededRelays returns how many relays the load needs. All origins may choose the same ones.
-func (c *Core) neededRelays(now time.Time) int {
-	available := len(c.willingRelays()) // an avoided relay counts as omitted
-	if c.id == c.leader && c.sparesLeader() {
-		available-- // it has one more than any other origin
-	}
-	forAnyLoad := available - available/relaysPerOmitted
-
+// relaysWithinSpareRate returns how many relays carry the load if each uploads spareRate more than its even share. All origins
+// may choose the same ones.
+func (c *Core) relaysWithinSpareRate(now time.Time, available int) int {
 	load := max(c.received.get(now)+c.published.get(now), float64(c.batchBytes)/burstTime.Seconds())
 	receivers := max(c.reach.others, len(c.all)) - 1
 	upload := load * float64(receivers)
 	evenShare := upload / float64(max(available, 1))
-	forThisLoad := int(math.Ceil(upload / (evenShare + spareRate)))
-
-	return max(min(forAnyLoad, forThisLoad), c.leastRelays())
+	return int(math.Ceil(upload / (evenShare + spareRate)))
 }
 
 // sortByUrgency sorts the receivers of a slice. Several orderers come first, since the other peers have time until the seal. Then the

@@ -66,17 +66,18 @@ func TestOneLargeBatchIsAHeavyLoad(t *testing.T) {
 
 func TestLeaderOfASmallNetworkReplacesADistantRelay(t *testing.T) {
 	for _, c := range []struct {
-		name                        string
-		neighbours                  string
-		distant, avoided, declining string
-		want                        string
+		name                                  string
+		neighbours                            string
+		distant, avoided, declining, strained string
+		want                                  string
 	}{
 		{name: "equal links", neighbours: "Lab", want: "ab"},
 		{name: "a distant relay", neighbours: "Lab", distant: "b", want: "aL"},
 		{name: "the leader is distant too", neighbours: "Lab", distant: "Lb", want: "ab"},
 		{name: "it has failed", neighbours: "Lab", distant: "b", avoided: "L", want: "ab"},
+		{name: "it is strained", neighbours: "Lab", distant: "b", strained: "L", want: "ab"},
 		{name: "it declines", neighbours: "Lab", distant: "b", declining: "L", want: "ab"},
-		{name: "the others suffice", neighbours: "Labcd", distant: "d", want: "abc"},
+		{name: "the others suffice", neighbours: "Labc", distant: "c", want: "ab"},
 		{name: "a larger network", neighbours: "Labcde", distant: "de", want: "abcde"},
 		{name: "the origin leads", neighbours: "abc", distant: "c", want: "ab"},
 	} {
@@ -97,6 +98,9 @@ func TestLeaderOfASmallNetworkReplacesADistantRelay(t *testing.T) {
 		}
 		for _, id := range ids(c.avoided) {
 			o.byID[id].standing.fail(now, fewRelays)
+		}
+		for _, id := range ids(c.strained) {
+			o.byID[id].strain.seenAt = now
 		}
 		for _, id := range ids(c.declining) {
 			o.byID[id].relaying.Declined = true
@@ -134,19 +138,5 @@ func TestSlicesAreLargerOnLongLinks(t *testing.T) {
 		if got := o.sliceCount(8000, 8); got != want {
 			t.Errorf("on links of %v a batch has %d slices, want %d", linkDelay, got, want)
 		}
-	}
-}
-
-func TestLeaderThatStandsInFailsByOneOverdueSlice(t *testing.T) {
-	now := time.Unix(1000, 0)
-	o := New(origin, 1)
-	o.SetLeader(leader)
-	for _, id := range ids("Lab") {
-		o.PeerUp(id, delay, false)
-	}
-
-	o.noteOverdue(now, o.byID[leader], &sentSlice{at: now})
-	if o.IsRelay(now.Add(maxAvoid/2), leader) || !o.IsRelay(now.Add(maxAvoid), leader) {
-		t.Errorf("the leader is avoided for %v, want %v", o.byID[leader].standing.avoidTime, maxAvoid)
 	}
 }

@@ -36,6 +36,9 @@ func (c *Core) SetDistance(id wire.PeerID, delay time.Duration) {
 func (c *Core) nearRelays(now time.Time) (near []*neighbour, horizon time.Duration) {
 	relays := c.relays(now)
 	available := len(c.willingRelays()) // an avoided relay counts as omitted
+	if c.id == c.leader && c.sparesLeader() {
+		available-- // it has one more than any other origin, but needs no more
+	}
 	omitted := (available + 1) / peersPerOmitted
 
 	neededUnderStrain := max(c.relaysWithinSpareRate(now, available), c.leastRelays())

@@ -80,6 +80,7 @@ func TestLeaderOfASmallNetworkReplacesADistantRelay(t *testing.T) {
 		{name: "the others suffice", neighbours: "Labc", distant: "c", want: "ab"},
 		{name: "a larger network", neighbours: "Labcde", distant: "de", want: "abcde"},
 		{name: "the origin leads", neighbours: "abc", distant: "c", want: "ab"},
+		{name: "it needs no more relays than others", neighbours: "abcdef", distant: "ef", want: "abcd"},
 	} {
 		now := time.Unix(1000, 0)
 		o := New(origin, 1)

@@ -10,8 +10,9 @@ import (
 // given the share of a distant one. No single sign reaches every origin:
 //
 //   - The round trip to the relay grows. That is the earliest sign, but it takes QUIC, and frequent batches.
-//   - The relay's slices of other origins lag. That takes other origins.
-//   - A neighbour requests one of its slices. That also shows a full connection of the relay, but it comes last.
+//   - A neighbour requests one of its slices. That also shows a full connection of the relay, but it comes late.
+//   - The relay's slices of other origins lag. Those origins may also pace them for longer, so this sign counts only where
+//     there are edges, which cannot request slices from each other.
 //
 // A faulty member can feign the last two. That only makes the origin use the distant relays too.
 const (
@@ -48,6 +49,9 @@ func (c *Core) NoteQueueing(now time.Time, id wire.PeerID, queueing time.Duratio
 
 // noteLag records how long after its manifest a relay has delivered the slice of another origin.
 func (c *Core) noteLag(now time.Time, relay *neighbour, lag time.Duration) {
+	if !c.reach.hasEdges {
+		return
+	}
 	relay.strain.lags.add(lag)
 	relay.strain.judge(now, &relay.strain.lags, c.slicePacing()+strainedLag)
 }

@@ -53,6 +53,7 @@ func TestStrainedRelayGetsNoShareOfADistantOne(t *testing.T) {
 		"a request":   (*mesh).requestSliceOf,
 	} {
 		m := newMesh(t)
+		m.peers[origin].reach.hasEdges = true
 		m.peers[origin].Publish(m.now, []*block.Tx{m.tx(60_000)})
 
 		// Its slices are late by their distance alone, so they would keep it in use for ever.
@@ -77,6 +78,7 @@ func TestStrainedRelayGetsNoShareOfADistantOne(t *testing.T) {
 func TestPacingAndOutliersAreNoStrain(t *testing.T) {
 	m := newMesh(t)
 	o := m.peers[origin]
+	o.reach.hasEdges = true
 
 	for range 20 {
 		for _, queueing := range []time.Duration{time.Second, 0, 0, 0} {
@@ -85,6 +87,15 @@ func TestPacingAndOutliersAreNoStrain(t *testing.T) {
 		}
 	}
 
+	if !m.omitsDistantRelay() {
+		t.Error("the origin uses the distant relay")
+	}
+}
+
+func TestLagsAreNoStrainWithoutEdges(t *testing.T) {
+	m := newMesh(t)
+
+	m.relayLate("a")
 	if !m.omitsDistantRelay() {
 		t.Error("the origin uses the distant relay")
 	}

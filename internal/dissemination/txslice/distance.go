@@ -14,7 +14,7 @@ import (
 // only a small share to them, and only while they show no strain.
 const (
 	// An origin omits one relay for each peersPerOmitted peers, counting itself and its relays. So a relay's upload grows by
-	// at most half. To double it would overload the relay before that shows.
+	// at most 50 %. A larger step can overflow its queue before the origin detects the congestion.
 	peersPerOmitted = 4
 	// Strained or not, a relay can upload spareRate more, in bytes a second: 0.5 Mbit/s. The estimate of the load lags, so
 	// a new load of any size passes for a light one at first.

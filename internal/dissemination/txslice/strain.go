@@ -12,12 +12,12 @@ import (
 //   - The round trip to the relay grows. That is the earliest sign, but it takes QUIC, and frequent batches.
 //   - A neighbour requests one of its slices. That also shows a full connection of the relay, but it comes late.
 //   - The relay's slices of other origins lag. Those origins may also pace them for longer, so this sign counts only where
-//     there are edges, which cannot request slices from each other.
+//     some peers are not connected (see hubs.go), and so cannot request slices from each other.
 //
 // A faulty member can feign the last two. That only makes the origin use the distant relays too.
 const (
-	// strainedQueueing is the growth of the round trip, and strainedLag the lag beyond what pacing explains. Most samples
-	// must exceed one of them, and there must be leastSamples.
+	// A relay is strained if half of its recent samples exceed a threshold: strainedQueueing for the queueing delay, or
+	// strainedLag for the lag beyond the pacing time. Fewer than leastSamples are not judged.
 	strainedQueueing = 10 * time.Millisecond
 	strainedLag      = 50 * time.Millisecond
 	leastSamples     = 4

@@ -56,7 +56,7 @@ func TestStrainedRelayGetsNoShareOfADistantOne(t *testing.T) {
 		m.peers[origin].reach.hasEdges = true
 		m.peers[origin].Publish(m.now, []*block.Tx{m.tx(60_000)})
 
-		// Its slices are late by their distance alone, so they would keep it in use for ever.
+		// A distant relay always looks late. If that counted as strain, the origin would never omit it again.
 		showSign(m, "h")
 		if !m.omitsDistantRelay() {
 			t.Errorf("%s: the distant relay's own strain counts", name)

@@ -2,6 +2,7 @@ package events
 
 import (
 	"testing"
+	"time"
 
 	"grapevine/internal/test/testkit"
 	"grapevine/testnet/scenario"
@@ -47,6 +48,17 @@ func TestLargeFourPeersNeedNoDistantRelay(t *testing.T) {
 
 	if p50 := runLoad(t, s).Txs.OwnP50; p50 > 100 {
 		t.Errorf("the p50 is %v ms, want clearly less than the detour of 140 ms", p50)
+	}
+}
+
+// If the leader went on relaying, the distant peer would have to request a slice of every batch.
+func TestLargeLeaderStopsRelayingWhenItsLinkIsCut(t *testing.T) {
+	s := testkit.Must(scenario.Find("../bench/load/distant-orderer.toml"))
+	s.Load.Blocks = 4
+	s.Faults = []scenario.Fault{{Kind: scenario.Cut, Between: []int{0, 1}, At: scenario.Duration(4 * time.Second)}}
+
+	if p50 := runLoad(t, s).Txs.AllP50; p50 > 350 {
+		t.Errorf("the p50 at all peers is %v ms, want at most 350", p50)
 	}
 }
 

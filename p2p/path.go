@@ -2,6 +2,7 @@ package p2p
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -110,4 +111,23 @@ func (t *linkTable) path(p wire.PeerID) wire.Path {
 		return wire.Path{}
 	}
 	return l.path(time.Now())
+}
+
+// oversized is a datagram that fits into no UDP packet.
+var oversized [1 << 16]byte
+
+// PacketPayload returns how many bytes a packet to a neighbour carries, as far as QUIC has discovered the path's MTU. It
+// returns zero over TCP, and for any other peer. The neighbour can lower the result.
+func (h *Host) PacketPayload(p wire.PeerID) int {
+	var c *quic.Conn
+	if l := h.table.neighbourLink(p); l == nil || !l.conn.As(&c) {
+		return 0
+	}
+
+	// quic-go reports the size only when it refuses a datagram.
+	refusal, ok := errors.AsType[*quic.DatagramTooLargeError](c.SendDatagram(oversized[:]))
+	if !ok {
+		return 0
+	}
+	return int(refusal.MaxDatagramPayloadSize)
 }

@@ -119,3 +119,23 @@ func TestPathFollowsItsDelay(t *testing.T) {
 		p.net.Close()
 	})
 }
+
+func TestPacketPayloadFollowsTheDiscoveredMTU(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pair := newNarrowPair(t, withJitter(t, 50*time.Millisecond), 50e6)
+		host, neighbour := pair.nodes[0], pair.nodes[1].ID()
+
+		if payload := host.PacketPayload(neighbour); payload < 1200 || payload > overTunnel {
+			t.Errorf("before the discovery a packet carries %d bytes, want 1,200 to %d", payload, overTunnel)
+		}
+
+		pair.discoverMTU(t)
+		if payload := host.PacketPayload(neighbour); payload <= overTunnel || payload > overEthernet {
+			t.Errorf("after the discovery a packet carries %d bytes, want %d to %d", payload, overTunnel, overEthernet)
+		}
+
+		if payload := host.PacketPayload("a stranger"); payload != 0 {
+			t.Errorf("a packet to a stranger carries %d bytes", payload)
+		}
+	})
+}

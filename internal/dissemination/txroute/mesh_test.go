@@ -210,3 +210,18 @@ func TestOnlyMostRelaysCanHoldBatches(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallerPacketsTakeMoreSlices(t *testing.T) {
+	for payload, want := range map[int]int{1404: 4, 1243: 5} {
+		o := newMeshOrigin("")
+		o.cfg.PacketPayload = func(wire.PeerID) int { return payload }
+		o.SetKnownMembers(o.now, len(meshNeighbours)+1)
+
+		o.submit(10_400)
+		o.now = o.now.Add(time.Second)
+
+		if sent := o.slicesSent(); len(sent) != want {
+			t.Errorf("with %d bytes in a packet, %d slices have left, want %d", payload, len(sent), want)
+		}
+	}
+}

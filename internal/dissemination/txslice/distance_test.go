@@ -128,16 +128,3 @@ func TestVotersAndThenDistantPeersGetASliceFirst(t *testing.T) {
 		}
 	}
 }
-
-func TestSlicesAreLargerOnLongLinks(t *testing.T) {
-	for linkDelay, want := range map[time.Duration]int{2 * time.Millisecond: 7, delay: 3} {
-		o := New(origin, 1)
-		for _, id := range ids("abcdefgh") {
-			o.PeerUp(id, linkDelay, false)
-		}
-
-		if got := o.sliceCount(8000, 8); got != want {
-			t.Errorf("on links of %v a batch has %d slices, want %d", linkDelay, got, want)
-		}
-	}
-}

@@ -117,14 +117,14 @@ func (t *linkTable) path(p wire.PeerID) wire.Path {
 var oversized [1 << 16]byte
 
 // PacketPayload returns how many bytes a packet to a neighbour carries, as far as QUIC has discovered the path's MTU. It
-// returns zero over TCP, and for any other peer. The neighbour can lower the result.
+// returns zero over TCP, and for a peer that is no neighbour. The neighbour's max_datagram_frame_size caps the result.
 func (h *Host) PacketPayload(p wire.PeerID) int {
 	var c *quic.Conn
 	if l := h.table.neighbourLink(p); l == nil || !l.conn.As(&c) {
 		return 0
 	}
 
-	// quic-go reports the size only when it refuses a datagram.
+	// quic-go exposes its estimate only in the error for an oversized datagram, which is not sent.
 	refusal, ok := errors.AsType[*quic.DatagramTooLargeError](c.SendDatagram(oversized[:]))
 	if !ok {
 		return 0

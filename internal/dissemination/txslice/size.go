@@ -7,19 +7,19 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// A slice should fill its packets. A packet for its last few bytes is lost as often as a full one, and each loss shrinks the
+// A slice should fill its packets. A nearly empty packet is lost as often as a full one, and each loss shrinks the
 // connection's congestion window.
 const (
-	// SliceBytes is the size of a slice while a batch has fewer slices than there are relays. It fills a packet on any path.
+	// SliceBytes is the target size of a slice on low-latency links. It fits into one packet on any path.
 	SliceBytes = 1150
-	// pacedSliceBytes bounds that size on long links. It fills two packets on a path with Ethernet's MTU.
+	// pacedSliceBytes is the largest target size on high-latency links: two packets at Ethernet's MTU.
 	pacedSliceBytes = 2750
-	// sliceFraming is what two packets carry besides the data of their slice.
+	// sliceFraming is the allowance for the headers of a slice and its two stream frames.
 	sliceFraming = 58
 )
 
-// FitPackets sizes the slices for the packets to the median neighbour, which stands for the relays' paths too. For a
-// neighbour, payloadTo returns how many bytes a packet carries, or zero if that is unknown.
+// FitPackets adapts the size of slices to the median path MTU of the neighbours. It assumes that the relays' paths are similar.
+// For a neighbour, payloadTo returns how many bytes a packet carries, or zero if that is unknown.
 func (c *Core) FitPackets(payloadTo func(wire.PeerID) int) {
 	var payloads []int
 	for _, n := range c.all {
@@ -36,9 +36,9 @@ func (c *Core) FitPackets(payloadTo func(wire.PeerID) int) {
 	c.twoPackets = min(max(fitting, 2*SliceBytes), pacedSliceBytes)
 }
 
-// sliceCount returns into how many slices a batch is cut.
+// sliceCount returns the number of slices for a batch. A large batch gets larger slices, so that each relay has one.
 func (c *Core) sliceCount(bytes, relays int) int {
-	// On short links a relay sends its copies almost at once, and larger ones would overflow a short queue.
+	// On low-latency links a relay forwards a slice to all peers in one burst. Larger slices would overflow a shallow buffer.
 	size := SliceBytes
 	copiesArePaced := float64(pacedSliceBytes*len(c.all)) <= minPace*c.delay.Seconds()
 	if copiesArePaced {

@@ -98,7 +98,7 @@ func TestReleasedSettings(t *testing.T) {
 // headers of version 1. Each has three blocks, with 1, 30 and 1 transactions, and one transaction in its pool.
 func TestReleasedHomes(t *testing.T) {
 	testkit.Slow(t)
-	headers := []int{1, 2, 3, 3, 3, 3, 3}
+	headers := []int{1, 2, 3, 3, 3, 3, 3, 3}
 	for i, archive := range released(t, "home.tar.gz") {
 		home := t.TempDir()
 		unpack(t, archive, home)

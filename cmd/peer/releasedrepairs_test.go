@@ -22,7 +22,11 @@ func TestLargeReleasedLinksAndRepairsOpen(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(clitest.Releases, "7-a0328b3", "network.tar.gz"), dir)
 	path := func(name string) string { return filepath.Join(dir, "home-a0328b3", name) }
+	releasedLinksAndRepairsOpen(t, path)
+}
 
+// releasedLinksAndRepairsOpen checks the formats that release 0.7.0 has added.
+func releasedLinksAndRepairsOpen(t *testing.T, path func(string) string) {
 	for name, test := range map[string]func(*testing.T, func(string) string){
 		"links":               releasedLinksHold,
 		"results of a backup": releasedBackupHasItsResults,
@@ -38,7 +42,7 @@ func TestLargeReleasedLinksAndRepairsOpen(t *testing.T) {
 	}
 }
 
-// moveToFreePorts replaces the ports of a recorded testnet with links, which are consecutive.
+// moveToFreePorts replaces the ports of a recorded testnet, which are consecutive.
 func moveToFreePorts(t *testing.T, dir string, firstPort, peers int) {
 	var pairs []string
 	for i, free := range testkit.Must(local.FreePorts(2 * peers)) {
@@ -131,7 +135,11 @@ func releasedFailedRestoreIsRemembered(t *testing.T, path func(string) string) {
 	peer(t, "backup", path("backup-unreadable"), "--home", path("unreadable")).Want(t, cli.ExitOK, "a restore has failed")
 	printed(t, peer(t, "ledger", "verify", path("backup-unreadable")), "of height 2, certified")
 
-	n := launchWithRecordedApp(t, path, "unreadable", "unreadable-app")
+	launchWithRecordedApp(t, path, "unreadable", "unreadable-app").awaitFailedRestore(t)
+}
+
+func (n *runningNode) awaitFailedRestore(t *testing.T) {
+	t.Helper()
 	n.until(t, "the status names the failure", func(_ bool, status string) bool {
 		return strings.Contains(status, "pruning has stopped: restoring the snapshot at height 4")
 	})

@@ -18,7 +18,11 @@ func TestLargeReleasedSnapshotsOpenAndContinue(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(clitest.Releases, "6-3db2517", "network.tar.gz"), dir)
 	path := func(name string) string { return filepath.Join(dir, "home-3db2517", name) }
+	releasedStatesContinue(t, path)
+}
 
+// releasedStatesContinue checks what the archives of all releases since 0.6.0 have in common.
+func releasedStatesContinue(t *testing.T, path func(string) string) {
 	releasedFormatsContinue(t, path)
 	for name, test := range map[string]func(*testing.T, func(string) string){
 		"result proofs":     releasedResultProofsVerify,

@@ -25,8 +25,8 @@ import (
 	"grapevine/internal/files/diskwatch"
 )
 
-// Unfinished is the suffix of the temporary files of Replace and Open. After a crash such a file may remain. The next
-// call for the same path overwrites it.
+// Unfinished is the suffix of the temporary files of Replace and Open. A call that fails deletes its file, but after a crash
+// it may remain. The next call for the same path overwrites it.
 const Unfinished = ".new"
 
 // Steps is a function that is called for each step that changes the disk, and that has to call do. Tests use such a
@@ -71,6 +71,7 @@ func (s Steps) OpenFilled(path string, fill func(io.Writer) error, mode fs.FileM
 		return nil, err
 	}
 	if err := s.commitFile(file, path, fill, os.Rename); err != nil {
+		diskwatch.Remove(file.Name()) // it may have filled the disk; after an error, the next call overwrites it
 		return nil, errors.Join(err, file.Close())
 	}
 	return file, nil

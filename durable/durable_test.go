@@ -102,6 +102,9 @@ func TestCrashMatrix(t *testing.T) {
 				if got := content(t, path); got != want {
 					t.Errorf("%s, %s, done=%v: the file holds %q, want %q", name, step, done, got, want)
 				}
+				if _, err := os.Stat(path + Unfinished); err == nil {
+					t.Errorf("%s, %s, done=%v: the failed copy is left", name, step, done)
+				}
 				if err := with(nil, path, []byte("new")); err != nil && !(name == "create" && want == "new" && errors.Is(err, fs.ErrExist)) {
 					t.Errorf("%s, %s, done=%v: then %v", name, step, done, err)
 				}

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,6 +59,8 @@ type badgerStore struct {
 	// unverified has the tables that were not verified before Badger opened them; nil: there are none. Otherwise Badger does not compact.
 	unverified *tableCheck
 	reads      readTxns
+	// lacksSpace is why the store could not be opened for writing, so that it is a copy: see fulldisk.go. Otherwise it is nil.
+	lacksSpace error
 
 	reservations reservations // reserved disk space; guarded by Ledger.commitLock
 	pages        logPages     // guarded by Ledger.commitLock
@@ -127,7 +130,7 @@ func (s *badgerStore) openDB(l block.Limits) (err error) {
 // tables have been verified meanwhile, since Badger cannot begin to compact otherwise.
 func (s *badgerStore) resize(l block.Limits) error {
 	isVerified := s.unverified.hasPassed()
-	if s.checkBatchSize(l) == nil && !isVerified {
+	if s.lacksSpace != nil || s.checkBatchSize(l) == nil && !isVerified {
 		return nil
 	}
 	defer diskwatch.Begin(s.dir)()
@@ -278,7 +281,7 @@ func (s *badgerStore) eachKey(prefix []byte, fn func([]byte) bool) error {
 // Badger only logs an error if syncing the value log fails, it does not sync the directory after
 // it has created files, and it retries a failed write forever.
 func (s *badgerStore) commit(writes []write) error {
-	if err := s.unverified.damage(); err != nil {
+	if err := cmp.Or(s.lacksSpace, s.unverified.damage()); err != nil {
 		return err
 	}
 	defer diskwatch.Begin(s.dir)()
@@ -334,7 +337,7 @@ func (s *badgerStore) checkFree(needed uint64) error {
 		return fmt.Errorf("reading the free disk space of %s: %w", s.dir, err)
 	}
 	if free < needed {
-		return fmt.Errorf("%d MiB are free below %s, and writing needs %d: make room and start again", free>>20, s.dir, needed>>20)
+		return fmt.Errorf("%d MiB are free below %s, and writing needs %d: %w", free>>20, s.dir, needed>>20, errNoSpace)
 	}
 	return nil
 }

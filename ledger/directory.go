@@ -47,6 +47,9 @@ type directory struct {
 	replaced atomic.Bool // dir itself has only the placeholder; see removeOldest
 	values   valueFiles
 
+	// lacksSpace is why the newest store cannot be opened for writing: see fulldisk.go. Nil means that it can.
+	lacksSpace error
+
 	openNewest, openOlder func(dir string, rules *chain.Rules, logger *slog.Logger) (*badgerStore, error)
 }
 
@@ -112,6 +115,9 @@ func openDirectoryReadOnly(cfg Config) (storage, error) {
 	}
 	d := newDirectory(cfg, release)
 	d.openNewest, d.openOlder, d.readOnly = openReadOnly, openReadOnly, true
+	if err := d.checkNotPruning(); err != nil {
+		return nil, errors.Join(err, release())
+	}
 	return d, nil
 }
 
@@ -181,6 +187,9 @@ func (d *directory) open(first uint64, newest bool) (store, error) {
 	open := d.openOlder
 	if newest {
 		open = d.openNewest
+	}
+	if newest && d.lacksSpace != nil {
+		open = d.openWithoutSpace
 	}
 	if !d.readOnly {
 		if err := errors.Join(removeAttributeFiles(d.path(first)), d.removeEmptied(first)); err != nil {
@@ -358,7 +367,7 @@ func (d *directory) removeRemains() error {
 		if !isRemains {
 			name, isRemains = strings.CutSuffix(e.Name(), deletedSuffix)
 		}
-		name = strings.TrimSuffix(name, backfillSuffix)
+		name = strings.TrimSuffix(strings.TrimSuffix(name, backfillSuffix), pruningSuffix)
 		_, isBase := parseBaseName(name)
 		if !isRemains || !isSpanName(name) && !isBase && name != placeholderName {
 			continue

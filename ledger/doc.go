@@ -26,6 +26,8 @@
 // height durable, so that a crash never leaves a hole above that height. On file systems without holes, the files are removed at
 // the next start. Emptied files keep their length until then: du shows their disk space, and ls does not.
 //
+// A ledger can prune even if its disk is too full to open it for writing: see fulldisk.go.
+//
 // # Appending
 //
 // Append accepts only the block that follows the tip. It has these steps:

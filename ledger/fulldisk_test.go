@@ -4,6 +4,7 @@ package ledger
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,7 +12,9 @@ import (
 	"syscall"
 	"testing"
 
+	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 )
 
 // fullVariable tells a test process that it has its own mount namespace, and names the directory for the small disk.
@@ -239,4 +242,94 @@ func TestLargeOpenPrunesIfReservationsWouldFillTheDisk(t *testing.T) {
 	}
 	defer l.Close()
 	c.append(l, c.next(1, 10), c.next(1, 10))
+}
+
+// fullLedger returns a closed ledger with a closing block among its first blocks, on a disk with so many free bytes. If crashes is set,
+// its logs are those of a process that was killed.
+func fullLedger(t *testing.T, disk string, free int64, crashes bool) (*blockMaker, Config) {
+	valueLogFileSize = 4 << 20
+	c := newAmendableChain(t, genesis.Limits{})
+	cfg := Config{Dir: filepath.Join(disk, "ledger"), Genesis: c.genesis, Keep: Keep{Blocks: 3}}
+	written := t.TempDir()
+
+	l := c.open(written)
+	c.append(l, c.next(5, 60<<10), c.change(chain.Step{Action: chain.SetMaxBlockTxs, Value: 15_000}))
+	for range 80 {
+		c.append(l, c.next(30, 60<<10))
+	}
+	if !crashes {
+		testkit.NoError(t, l.Close())
+	}
+
+	testkit.NoError(t, exec.Command("cp", "-a", written, cfg.Dir).Run())
+	fillDisk(t, disk, free)
+	return c, cfg
+}
+
+// wantPruned checks that a ledger opens, takes a block, and is intact.
+func wantPruned(t *testing.T, c *blockMaker, cfg Config) {
+	t.Helper()
+	l, err := Open(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if l.Base() < 70 || l.Tip() != c.tip {
+		t.Errorf("the ledger has the blocks from %d to %d", l.Base(), l.Tip().Height)
+	}
+	c.append(l, c.next(1, 10))
+	testkit.NoError(t, l.Close())
+
+	if _, err := Verify(cfg.Dir, c.genesis, nil); err != nil {
+		t.Error(err)
+	}
+}
+
+func emptyDisk(t *testing.T, disk string) {
+	testkit.NoError(t, removeMatching(disk, "another*"))
+	testkit.NoError(t, os.RemoveAll(filepath.Join(disk, "ledger")))
+}
+
+func TestLargeLedgerPrunesWithoutAnyFreeSpace(t *testing.T) {
+	disk, here := inOwnNamespace(t)
+	if !here {
+		return
+	}
+
+	const onlyForOldLimits = 25 << 20 // the closing block has raised the limits
+	for _, start := range []struct {
+		free    int64
+		crashes bool
+	}{{0, false}, {0, true}, {onlyForOldLimits, false}} {
+		c, cfg := fullLedger(t, disk, start.free, start.crashes)
+		all := cfg
+		all.Keep = Keep{Blocks: 1000}
+		if _, err := Open(all); !errors.Is(err, errNoSpace) {
+			t.Errorf("with nothing to delete: %v", err)
+		}
+
+		wantPruned(t, c, cfg)
+		emptyDisk(t, disk)
+	}
+}
+
+// The process ends when it has deleted files, and before it has carried the closing block. The next start has no setting keep.
+func TestLargeInterruptedPruningOfAFullDiskIsCompleted(t *testing.T) {
+	disk, here := inOwnNamespace(t)
+	if !here {
+		return
+	}
+	c, cfg := fullLedger(t, disk, 0, false)
+
+	cfg.MayBeFull = true
+	l := testkit.Must(Open(cfg))
+	l.db.storage.(*directory).openNewest = func(string, *chain.Rules, *slog.Logger) (*badgerStore, error) { return nil, errDisk }
+	if err := l.MakeRoom(func() uint64 { return noLimit }); !errors.Is(err, errDisk) {
+		t.Fatal(err)
+	}
+	testkit.NoError(t, l.Close())
+
+	if _, err := Verify(cfg.Dir, c.genesis, nil); err == nil || errors.Is(err, ErrCorrupt) {
+		t.Errorf("the check meanwhile: %v", err)
+	}
+	wantPruned(t, c, Config{Dir: cfg.Dir, Genesis: c.genesis})
 }

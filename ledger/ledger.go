@@ -8,7 +8,6 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -111,42 +110,42 @@ type Ledger struct {
 // ErrCorrupt if its files are damaged. Open checks only the tables, the ends of the logs and the
 // last block, and large tables only in part: see Damaged. Verify checks everything.
 func Open(cfg Config) (*Ledger, error) {
-	l, err := open(cfg, openDirectory)
+	l, err := openAndLoad(cfg, openDirectory)
+	mayPrune := cfg.Keep != Keep{} || cfg.MayBeFull
+	if errors.Is(err, errNoSpace) && mayPrune {
+		l, err = openAndLoad(cfg, openFullDirectory(err))
+	}
 	if err != nil {
 		return nil, err
 	}
-	l.SetKeep(cfg.Keep)
-	err = l.load()
-	if err == nil && !cfg.MayBeFull {
-		err = l.MakeRoom(func() uint64 { return math.MaxUint64 })
+
+	if !cfg.MayBeFull {
+		if err := l.MakeRoom(func() uint64 { return math.MaxUint64 }); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
 	}
-	if err != nil {
-		return nil, errors.Join(err, l.Close())
-	}
+
 	l.db.readErrors.log, l.db.readErrors.logged = l.log, map[string]bool{}
 	l.warmUpIfRecentlyLoaded()
 	return l, nil
 }
 
-// MakeRoom prunes the ledger if the disk has no room for a block, and returns an error if that does not suffice. Only then does it
-// call before, for the argument of Prune. No write may overlap it.
-func (l *Ledger) MakeRoom(before func() uint64) error {
-	newest, onDisk := l.db.spans.newest().store.(*badgerStore)
-	// Closing has freed the reservations in both logs, which the first commit takes again.
-	if !onDisk || newest.checkFree(newest.commitSpace+2*reserveStep) == nil {
-		return nil
-	}
-	forBlocks := newest.commitSpace
-	newest.commitSpace = newest.closeSpace // Prune makes only small commits
-	err := l.Prune(time.Now(), before())
-	newest.commitSpace = forBlocks
+// openAndLoad opens a ledger, and completes what a crash has interrupted.
+func openAndLoad(cfg Config, useDirectory func(Config) (storage, error)) (*Ledger, error) {
+	l, err := open(cfg, useDirectory)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := newest.checkSpace(); err != nil {
-		return fmt.Errorf("opening ledger: %w", err)
+
+	l.SetKeep(cfg.Keep)
+	err = l.load()
+	if err == nil {
+		err = l.finishPruning()
 	}
-	return nil
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
 }
 
 // load checks that the database belongs to this network, and reads the tip.
@@ -172,8 +171,8 @@ func (l *Ledger) load() error {
 	return l.db.resize()
 }
 
-// open opens the store of the newest span, and does not read from it. If the ledger is in a directory, open calls useDirectory, which is
-// openDirectory or openDirectoryReadOnly.
+// open opens the store of the newest span, and does not read from it. If the ledger is in a directory, open calls useDirectory, such as
+// openDirectory.
 func open(cfg Config, useDirectory func(Config) (storage, error)) (*Ledger, error) {
 	cfg = cfg.withDefaults()
 	if cfg.Genesis == nil {

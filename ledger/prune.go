@@ -67,36 +67,53 @@ func (l *Ledger) PruneTo(keep Keep, now time.Time, before uint64) error {
 	if keep == (Keep{}) {
 		return nil
 	}
-	if from := l.retained.Load(); from > 0 {
-		before = min(before, from)
-	}
-	cuts, size, err := l.cuts(min(before, l.Tip().Height))
-	if err != nil {
-		return err
-	}
-	base, err := l.chooseBase(cuts, keep, size-keep.Bytes, now)
+
+	base, err := l.nextBase(keep, now, before)
 	if err != nil {
 		return err
 	}
 	if base > l.Base() {
-		if err := l.carryClosing(base); err != nil {
+		if err := l.carryClosing(base); err != nil { // before the lists, which may take its space
 			return err
 		}
-		if err := l.keepLists(base); err != nil { // a full disk must not prevent pruning
-			l.log.Warn("the transaction IDs of deleted blocks are not kept for other peers", "below_height", base, "err", err)
-		}
-		l.log.Info("deleting old blocks", "from_height", l.Base(), "to_height", base-1, "keep", keep)
-		l.db.base.Store(base) // reads that are under way look at it before they report damage
-		if err := l.db.storage.deleteBodies(base); err != nil {
+		l.prepareDeletion(base, keep)
+		if err := l.db.deleteBelow(base); err != nil {
 			return err
 		}
 	}
+
 	isUnneeded := func(all []*span) bool { return l.isRemovable(all, l.Base()) }
 	if err := errors.Join(l.db.removeSpans(isUnneeded), l.removeLists()); err != nil {
 		return err
 	}
 	l.diskSize.Store(nil)
 	return l.db.closeOldSpans() // last, since closing a store takes disk space
+}
+
+// nextBase returns the height below which PruneTo deletes the blocks. It returns 0 if there are none to delete.
+func (l *Ledger) nextBase(keep Keep, now time.Time, before uint64) (uint64, error) {
+	if from := l.retained.Load(); from > 0 {
+		before = min(before, from)
+	}
+	cuts, size, err := l.cuts(min(before, l.Tip().Height))
+	if err != nil {
+		return 0, err
+	}
+	return l.chooseBase(cuts, keep, size-keep.Bytes, now)
+}
+
+// prepareDeletion keeps the transaction IDs of the blocks below a height, and logs that these blocks go.
+func (l *Ledger) prepareDeletion(base uint64, keep Keep) {
+	if err := l.keepLists(base); err != nil { // a full disk must not prevent pruning
+		l.log.Warn("the transaction IDs of deleted blocks are not kept for other peers", "below_height", base, "err", err)
+	}
+	l.log.Info("deleting old blocks", "from_height", l.Base(), "to_height", base-1, "keep", keep)
+}
+
+// deleteBelow deletes the bodies below a height, whose closing blocks the ledger must carry. The caller must hold Ledger.pruneLock.
+func (d *database) deleteBelow(base uint64) error {
+	d.base.Store(base) // reads that are under way look at it before they report damage
+	return d.storage.deleteBodies(base)
 }
 
 // WhyKept explains to an operator why PruneTo has not deleted the oldest block.

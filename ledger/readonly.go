@@ -26,11 +26,16 @@ import (
 // If there is nothing to recover, Badger opens all files in read-only mode. Compaction is always
 // disabled: Badger truncates a table before it removes the table, and so would truncate the original
 // file to which the link refers.
-func openReadOnly(dir string, rules *chain.Rules, logger *slog.Logger) (_ *badgerStore, err error) {
+func openReadOnly(dir string, rules *chain.Rules, logger *slog.Logger) (*badgerStore, error) {
 	unlock, err := lockLedger(dir, true, logger)
 	if err != nil {
 		return nil, err
 	}
+	return openCopy(dir, rules, logger, unlock)
+}
+
+// openCopy is openReadOnly for a caller that has locked the directory. It calls unlock after an error, or when the store is closed.
+func openCopy(dir string, rules *chain.Rules, logger *slog.Logger, unlock func() error) (_ *badgerStore, err error) {
 	release := unlock
 	defer func() {
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"grapevine/block"
+	"grapevine/internal/machine/memory"
 )
 
 // limiter limits how many units of a resource, such as bytes of memory, all requests together can
@@ -22,6 +23,7 @@ import (
 type limiter struct {
 	total *semaphore.Weighted
 	size  int64 // total number of units
+	usual int64 // the size without a memory limit
 
 	mu      sync.Mutex
 	sources map[netip.Addr]*sourceLimiter // guarded by mu; only addresses with leases
@@ -31,11 +33,19 @@ type limiter struct {
 type sourceLimiter struct {
 	*semaphore.Weighted
 	size   int64 // maximum number of units for this address
+	usual  int64 // the same without a memory limit
 	leases int   // guarded by the limiter's mu
 }
 
 func newLimiter(size int64) *limiter {
-	return &limiter{total: semaphore.NewWeighted(size), size: size, sources: map[netip.Addr]*sourceLimiter{}}
+	return &limiter{total: semaphore.NewWeighted(size), size: size, usual: size, sources: map[netip.Addr]*sourceLimiter{}}
+}
+
+// newMemoryLimiter returns a limiter whose size follows from the memory limit.
+func (c Config) newMemoryLimiter(usual int) *limiter {
+	l := newLimiter(int64(memory.Limit(c.MemoryLimit).Scale(usual)))
+	l.usual = int64(usual)
+	return l
 }
 
 // open returns an empty lease for a request from an address. The caller must release the lease.
@@ -44,9 +54,10 @@ func (l *limiter) open(from netip.Addr) *lease {
 	defer l.mu.Unlock()
 	s := l.sources[from]
 	if s == nil {
-		s = &sourceLimiter{size: l.size}
+		s = &sourceLimiter{size: l.size, usual: l.usual}
 		if !from.IsLoopback() {
 			s.size /= 2
+			s.usual /= 2
 		}
 		s.Weighted = semaphore.NewWeighted(s.size)
 		l.sources[from] = s
@@ -61,18 +72,27 @@ type lease struct {
 	source   *sourceLimiter
 	address  netip.Addr
 	acquired int64
+	excess   int64 // what tryAcquire has granted beyond the address's maximum
 }
 
-// tryAcquire acquires n units if they are available now. Otherwise it returns false.
+// tryAcquire acquires n units if they are available now. Otherwise it returns false. A memory limit makes no request
+// impossible: one that needs more than the lowered maximum for its address takes all of that.
 func (l *lease) tryAcquire(n int64) bool {
-	if !l.source.TryAcquire(n) {
+	if l.acquired+l.excess+n > l.source.usual {
 		return false
 	}
-	if !l.limiter.total.TryAcquire(n) {
-		l.source.Release(n)
+
+	units := min(n, l.source.size-l.acquired)
+	if units > 0 && !l.source.TryAcquire(units) {
 		return false
 	}
-	l.acquired += n
+	if units > 0 && !l.limiter.total.TryAcquire(units) {
+		l.source.Release(units)
+		return false
+	}
+
+	l.acquired += units
+	l.excess += n - units
 	return true
 }
 
@@ -94,10 +114,10 @@ func (l *lease) acquire(ctx context.Context, n int64) error {
 
 // shrinkTo releases all units but n.
 func (l *lease) shrinkTo(n int64) {
-	if excess := l.acquired - n; excess > 0 {
-		l.acquired = n
-		l.source.Release(excess)
-		l.limiter.total.Release(excess)
+	if unneeded := l.acquired - n; unneeded > 0 {
+		l.acquired, l.excess = n, 0
+		l.source.Release(unneeded)
+		l.limiter.total.Release(unneeded)
 	}
 }
 

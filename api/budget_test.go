@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"net/netip"
 	"runtime"
 	"strings"
 	"testing"
@@ -214,5 +215,23 @@ func TestSourcesHaveShares(t *testing.T) {
 	}
 	if sourceOf("[2001:db8::1]:1") != sourceOf("[2001:db8::2%eth0]:1") || sourceOf("[::ffff:192.0.2.1]:1") != sourceOf("192.0.2.1:2") {
 		t.Error("addresses of one owner are told apart")
+	}
+}
+
+func TestMemoryLimitMakesNoRequestImpossible(t *testing.T) {
+	l := Config{MemoryLimit: 256 << 20}.newMemoryLimiter(maxRequestMemory)
+	from := netip.MustParseAddr("192.0.2.1")
+	large, other := l.open(from), l.open(from)
+
+	if !large.tryAcquire(maxRequestMemory/4) || !large.tryAcquire(maxRequestMemory/4) {
+		t.Fatal("a request that fits without a memory limit is refused")
+	}
+	if large.tryAcquire(1) || other.tryAcquire(1) {
+		t.Error("the address gets more than its maximum")
+	}
+
+	large.release()
+	if !other.tryAcquire(l.size/2) || l.size > maxRequestMemory/4 {
+		t.Errorf("the limiter has %d bytes, or has not got them back", l.size)
 	}
 }

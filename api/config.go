@@ -34,6 +34,9 @@ type Config struct {
 	Listen string
 	// Public allows an address that is not a loopback address.
 	Public bool
+	// MemoryLimit is the memory of the whole node, in bytes. Below 1 GiB, fewer requests and answers are in memory at once. Zero means
+	// no limit.
+	MemoryLimit int64
 	// Listener accepts the connections, for example a Memory. If it is nil, the server opens a socket
 	// at Listen.
 	Listener net.Listener

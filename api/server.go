@@ -64,10 +64,10 @@ func Listen(cfg Config) (*Server, error) {
 		cfg:     cfg,
 		network: cfg.Genesis.ID().String(),
 		errors:  connect.NewErrorWriter(),
-		bodies:  newLimiter(maxRequestMemory),
-		reads:   newLimiter(maxRequestMemory),
-		large:   newLimiter(maxLargeAnswers),
-		small:   newLimiter(maxSmallAnswers),
+		bodies:  cfg.newMemoryLimiter(maxRequestMemory),
+		reads:   cfg.newMemoryLimiter(maxRequestMemory),
+		large:   cfg.newMemoryLimiter(maxLargeAnswers),
+		small:   cfg.newMemoryLimiter(maxSmallAnswers),
 		streams: newLimiter(maxStreams),
 		scrapes: newLimiter(maxScrapes),
 	}
@@ -244,7 +244,7 @@ func (s *Server) routes() *router {
 	mux := &router{ServeMux: http.NewServeMux()}
 	n := &node{
 		cfg: s.cfg, openStream: s.openStream, stopping: s.stopping,
-		waiting: newLimiter(maxWaiting), proving: newLimiter(maxProving), scans: newScanLimiter(),
+		waiting: s.cfg.newMemoryLimiter(maxWaiting), proving: newLimiter(maxProving), scans: newScanLimiter(),
 	}
 	_, methods := apipbconnect.NewNodeHandler(n,
 		connect.WithCodec(codec.JSON{}),

@@ -320,6 +320,8 @@ func (n *node) status() *apipb.GetStatusResponse {
 		DiskBytes: n.cfg.Ledger.DiskBytes(),
 		Backfill:  own.Backfill,
 
+		MemoryLimitBytes: n.cfg.MemoryLimit,
+
 		PromptRefusals: true,
 	}
 	for _, o := range own.Orderers {

@@ -15,9 +15,38 @@ func (p *Pool) compactJournal(freed map[*segment]int64) {
 	if p.journal == nil {
 		return
 	}
+
 	p.journal.release(freed)
 	if s := p.journal.sparsest(); s != nil {
 		p.relocate(s)
+	}
+
+	// On a nearly full disk, blocks and new records need the space that committed transactions have had in the journal.
+	for {
+		s, waste := p.journal.mostWasteful()
+		if s == nil || waste <= p.cfg.DiskRoom() {
+			return
+		}
+
+		p.journal.endSegment(s)
+		p.relocate(s)
+		p.journal.release(nil)
+		if p.journal.has(s) {
+			return // a write has failed, or one of its transactions is being acknowledged
+		}
+	}
+}
+
+// endSegment begins a new segment if s is the last one.
+func (j *journal) endSegment(s *segment) {
+	j.ioLock.Lock()
+	defer j.ioLock.Unlock()
+
+	if last, _ := j.last(); s != last || j.failed() != nil {
+		return
+	}
+	if err := j.rotate(); err != nil {
+		j.fail(err)
 	}
 }
 
@@ -54,9 +83,9 @@ func (j *journal) dropUnused(freed map[*segment]int64) []*segment {
 	return unused
 }
 
-// sparsest returns the segment with the smallest fraction of live bytes, or nil if compaction is not necessary. Compaction is
-// necessary if the journal is larger than twice its live bytes plus four segments. Then the smallest fraction is less than
-// half, so that relocating the live records frees more bytes than it writes.
+// sparsest returns the segment that compaction should relocate, or nil if that is not necessary. Compaction is necessary if the
+// journal is larger than twice its live bytes plus four segments. Then the smallest fraction of live bytes is less than half, so that
+// relocating the live records frees more bytes than it writes.
 func (j *journal) sparsest() *segment {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -76,6 +105,26 @@ func (j *journal) sparsest() *segment {
 	return best
 }
 
+// maxWritesPerFreed is how many bytes compaction may write for each byte that it frees on a nearly full disk.
+const maxWritesPerFreed = 16
+
+// mostWasteful returns the segment with the most bytes that are no longer live, or nil if none is worth relocating. It also returns
+// how many such bytes the journal has.
+func (j *journal) mostWasteful() (best *segment, waste int64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+
+	var most int64
+	for _, s := range j.segments {
+		unused := s.size - headSize - s.live
+		waste += unused
+		if unused > most && s.live <= maxWritesPerFreed*unused {
+			best, most = s, unused
+		}
+	}
+	return best, waste
+}
+
 // liveFraction returns the fraction of the segment's bytes that are live. The caller must hold journal.mu.
 func (s *segment) liveFraction() float64 { return float64(s.live) / float64(s.size) }
 
@@ -91,6 +140,12 @@ func (p *Pool) relocate(s *segment) {
 		return // keep the old segment
 	}
 	p.journal.release(p.finishRelocation(entries, s, t.batch.segment))
+}
+
+func (j *journal) has(s *segment) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Contains(j.segments, s)
 }
 
 // rejournal adds a segment's available transactions to the journal's next batch. They keep their order, since several may
@@ -127,8 +182,8 @@ func (p *Pool) finishRelocation(entries []*entry, from, to *segment) map[*segmen
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, e := range entries {
-		if !e.needsRecord() || e.segment != from {
-			p.addFreed(to, e) // the entry was removed or moved during the write, so that the new record is not live
+		if !e.needsRecord() || e.segment != from || to.isReplaced {
+			p.addFreed(to, e) // the new record is not live
 			continue
 		}
 		e.segment = to
@@ -139,7 +194,7 @@ func (p *Pool) finishRelocation(entries []*entry, from, to *segment) map[*segmen
 
 // addFreed counts the bytes of an entry's record as freed. The caller must hold mu.
 func (p *Pool) addFreed(s *segment, e *entry) {
-	p.freed[s] += int64(recordOverhead + e.tx.Size())
+	p.freed[s] += recordSize(e.tx)
 }
 
 // takeFreed returns and resets the freed bytes. The caller must hold mu.

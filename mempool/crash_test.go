@@ -12,6 +12,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 )
 
 var errDisk = errors.New("input/output error")
@@ -26,6 +27,7 @@ type disk struct {
 	synced map[string]int64
 	lost   map[string]int64 // by file, the offset from which a failed sync has lost its bytes
 	named  string           // the last file that was given its name
+	before []byte           // what had that name before; nil: nothing
 	undone string           // the file whose name was lost by a failed sync of the directory
 	steps  []string
 	syncs  int
@@ -55,23 +57,41 @@ func (d *disk) durable(step string, do func() error) error {
 		d.lose(step)
 		return errDisk
 	}
+	if step == "name" {
+		d.rename()
+	}
 	switch step {
-	case "sync appended", "sync":
+	case "sync appended", "sync", "sync truncated":
 		d.sync() // instead of a real one, which the test's files do not need
 	case "sync directory":
+		d.named, d.undone = "", ""
 	default:
 		if err := do(); err != nil {
 			return err
 		}
 	}
-	if step == "name" {
-		d.named = d.newest()
-		d.synced[d.named] = d.synced[d.named+".new"] // it is the same file
+	if step == "rewrite" {
+		delete(d.lost, d.newest())
 	}
 	if failing {
 		return errDisk
 	}
 	return nil
+}
+
+// rename records that the unfinished segment is about to get its name.
+func (d *disk) rename() {
+	for _, f := range d.files() {
+		if final, isUnfinished := strings.CutSuffix(f, ".new"); isUnfinished {
+			d.named = final
+		}
+	}
+	d.before, _ = os.ReadFile(d.named)
+	if from, isLost := d.lost[d.named]; isLost && d.before != nil {
+		d.before = d.before[:from+(int64(len(d.before))-from)/3]
+	}
+	d.synced[d.named] = d.synced[d.named+".new"] // it is the same file
+	delete(d.lost, d.named)
 }
 
 func (d *disk) files() []string {
@@ -137,6 +157,9 @@ func (d *disk) crash(t *testing.T) {
 	if _, err := os.Stat(d.undone); err == nil {
 		if err := os.Rename(d.undone, d.undone+".new"); err != nil {
 			t.Fatal(err)
+		}
+		if d.before != nil {
+			testkit.NoError(t, os.WriteFile(d.undone, d.before, 0o600))
 		}
 	}
 }

@@ -17,11 +17,11 @@
 //   - The pool never evicts a transaction to make room. When it is full it refuses new ones.
 //   - Submit acknowledges a transaction with Accepted or Duplicate. An acknowledged transaction remains
 //     on disk, in the journal, until it is committed or its expiry height has passed.
+//   - Submit acknowledges only what fits the memory limit, and the disk both in the journal and in the ledger.
 //   - During its journal write a transaction takes up space, but is not available: no method
 //     returns it. SubmitAndSend is the exception.
-//   - After a failed write or sync, Submit acknowledges nothing until all acknowledged transactions
-//     are in a new segment. The pool retries this until it succeeds. The new segment supersedes the
-//     incomplete data of the failed write. If the process ends before that, the next start either
+//   - After a failed write or sync, Submit acknowledges nothing until the last segment is replaced by one
+//     with only its acknowledged transactions. The pool retries this until it succeeds. If the process ends before that, the next start either
 //     reads the transactions of the failed write, or drops them as a torn write. Both are consistent
 //     with the error that Submit has returned.
 //   - A neighbour's transaction becomes available only after the predecessor that it names (order.go).

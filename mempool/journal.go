@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"iter"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -38,6 +37,8 @@ type journal struct {
 	next     *batch     // guarded by mu; the batch that callers can join
 	segments []*segment // guarded by mu; oldest first; new records are appended to the last one
 	err      error      // guarded by mu; error of the first failure; restartJournal resets it
+	joined   int64      // guarded by mu; total size of all batches so far
+	flushed  int64      // guarded by mu; total size of those that are written, or have failed
 }
 
 // segment is a file of the journal.
@@ -45,6 +46,8 @@ type segment struct {
 	number uint64
 	size   int64 // guarded by journal.mu; size of the file
 	live   int64 // guarded by journal.mu; live bytes: the size of the records whose transactions are still in the pool
+
+	isReplaced bool // guarded by Pool.mu; restartJournal keeps only the records that were assigned to the segment before
 }
 
 // batch has records that one sync makes durable together.
@@ -79,6 +82,7 @@ func (j *journal) join(entries []*entry) ticket {
 	for _, e := range entries {
 		size += recordOverhead + e.tx.Size()
 	}
+	j.joined += int64(size)
 	b.buf = slices.Grow(b.buf, size)
 	for _, e := range entries {
 		b.last = len(b.buf)
@@ -106,13 +110,19 @@ func (j *journal) flush(b *batch) {
 	j.mu.Lock()
 	j.next = newBatch()
 	b.err = j.err
+	size := int64(len(b.buf))
 	j.mu.Unlock()
+
 	if b.err == nil {
 		b.segment, b.err = j.write(b)
 	}
 	if b.err != nil {
 		b.err = j.fail(b.err)
 	}
+
+	j.mu.Lock()
+	j.flushed += size
+	j.mu.Unlock()
 	close(b.done)
 }
 
@@ -139,7 +149,7 @@ func (j *journal) failed() error {
 func (j *journal) write(b *batch) (*segment, error) {
 	s, size := j.last()
 	if size >= j.segmentBytes {
-		if err := j.rotate(j.lastNumber + 1); err != nil {
+		if err := j.rotate(); err != nil {
 			return nil, err
 		}
 		s, _ = j.last()
@@ -182,45 +192,54 @@ func (j *journal) last() (*segment, int64) {
 	return s, s.size
 }
 
+// nextNumber returns the number for a new segment. It is not used again even after an error, since the file may have its final name
+// already. The caller must hold ioLock.
+func (j *journal) nextNumber() uint64 {
+	j.lastNumber++
+	return j.lastNumber
+}
+
 // rotate begins a new segment. The caller must hold ioLock.
-func (j *journal) rotate(number uint64) error {
-	noEntries := func(func(*entry) bool) {}
-	file, size, err := j.create(head{genesis: j.genesis, number: number}, noEntries)
+func (j *journal) rotate() error {
+	file, s, err := j.create(j.nextNumber(), nil)
 	if err != nil {
 		return err
 	}
-	old := j.file
+
+	if j.file != nil {
+		j.file.Close() // it is synced, or has been replaced
+	}
 	j.file = file
+
 	j.mu.Lock()
-	j.segments = append(j.segments, &segment{number: number, size: size})
-	j.mu.Unlock()
-	return old.Close() // all writes to the file are already synced
+	defer j.mu.Unlock()
+	j.segments = append(j.segments, s)
+	return nil
 }
 
-// create creates a segment file with the given entries. Each entry is a batch of its own. The content is synced before the
-// file is renamed to its final name. So the head of a segment cannot be a torn write, and neither can a damaged record
-// before a valid one.
-func (j *journal) create(h head, entries iter.Seq[*entry]) (file *os.File, size int64, err error) {
-	h.seed = j.seed
-	path := j.path(h.number)
-	j.lastNumber = h.number // even if an error occurs, do not use the number again: the file may have its final name already
+// create creates or replaces a segment's file. Each record is a batch of its own. The content is synced before the file is renamed to
+// its final name. So the head of a segment cannot be a torn write, and neither can a damaged record before a valid one.
+func (j *journal) create(number uint64, records []record) (*os.File, *segment, error) {
+	s := &segment{number: number}
 	fill := func(to io.Writer) error {
 		w := bufio.NewWriterSize(to, 1<<20)
-		buf := h.bytes()
+		buf := head{genesis: j.genesis, number: number, seed: j.seed}.bytes()
 		w.Write(buf) // Flush returns the errors of all writes
-		size = int64(len(buf))
-		for e := range entries {
-			buf = h.seed.appendRecord(buf[:0], e.tx, time.Unix(0, e.recordedAt))
-			h.seed.endBatch(buf, 0)
+		s.size = int64(len(buf))
+		for _, r := range records {
+			buf = j.seed.appendRecord(buf[:0], r.tx, r.at)
+			j.seed.endBatch(buf, 0)
 			w.Write(buf)
-			size += int64(len(buf))
+			s.size += int64(len(buf))
 		}
 		return w.Flush()
 	}
-	if file, err = j.steps.OpenFilled(path, fill, 0o666); err != nil {
-		return nil, 0, fmt.Errorf("creating %s: %w", path, err)
+
+	file, err := j.steps.OpenFilled(j.path(number), fill, 0o666)
+	if err != nil {
+		return nil, nil, fmt.Errorf("creating %s: %w", j.path(number), err)
 	}
-	return file, size, nil
+	return file, s, nil
 }
 
 // close waits for the current write, and closes the journal. Later writes fail.

@@ -53,7 +53,7 @@ func TestReplay(t *testing.T) {
 	if _, _, oldest := p.Pending(); !oldest.Equal(t0) {
 		t.Errorf("the oldest is of %v", oldest)
 	}
-	if got := segments(t, cfg.Journal); !slices.Equal(got, []string{"2.journal"}) {
+	if got := segments(t, cfg.Journal); !slices.Equal(got, []string{"1.journal", "2.journal"}) {
 		t.Errorf("files are %q", got)
 	}
 }

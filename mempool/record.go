@@ -101,6 +101,9 @@ type record struct {
 	end bool      // the record is the last one of its batch
 }
 
+// recordSize returns the size of a transaction's record.
+func recordSize(t *block.Tx) int64 { return int64(recordOverhead + t.Size()) }
+
 // appendRecord appends an encoded record to b. The argument at is when the transaction was received.
 func (s seed) appendRecord(b []byte, t *block.Tx, at time.Time) []byte {
 	start := len(b)

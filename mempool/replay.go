@@ -1,23 +1,21 @@
 package mempool
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"log/slog"
 	"math"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/dissemination/txorder"
-	"grapevine/internal/files/homefile"
+	"grapevine/internal/files/diskwatch"
+	"grapevine/internal/machine/memory"
 )
 
 // Open opens a pool. All transactions in the journal that are neither committed nor expired are available again.
@@ -42,6 +40,7 @@ func open(cfg Config, steps durable.Steps) (*Pool, error) {
 		seed: 1 + seed(rand.Uint32N(math.MaxUint32)), // any number but 0, which means that there is no seed
 		log:  cfg.Logger, steps: steps, next: newBatch(),
 	}
+	p.disk = diskGuard{journal: p.journal, room: cfg.DiskRoom, warning: rate.Sometimes{Interval: time.Minute}}
 	if err := p.replay(); err != nil {
 		return nil, fmt.Errorf("journal %s: %w", cfg.Journal, err)
 	}
@@ -59,10 +58,9 @@ func (p *Pool) Close() error {
 	return nil
 }
 
-// replay adds the pending transactions in the journal to the new pool, and writes them to a new segment. Then it deletes the
-// old segments. So transactions from failed writes of the last run are synced again before Submit can acknowledge them. The
-// pool's limits do not apply, since the transactions were already acknowledged. To save memory, replay keeps only the pending
-// transactions, and only one copy of each.
+// replay adds the pending transactions in the journal to the new pool, and begins a new segment. The records stay where they are, so
+// a start needs no disk space in proportion to the backlog. The pool's limits do not apply, since the transactions were already
+// acknowledged.
 func (p *Pool) replay() error {
 	j := p.journal
 	if err := j.steps.MkdirAll(j.dir, 0o700); err != nil { // also syncs the parent directories, since the journal must be durable
@@ -72,39 +70,104 @@ func (p *Pool) replay() error {
 	if err != nil {
 		return err
 	}
-	var pending []record
-	err = j.read(&found, func(r record) error {
-		isPending, err := p.isPending(r.tx)
-		if isPending {
-			pending = append(pending, r)
-		}
-		return err
-	})
+	pending, err := j.readPending(&found, p.isPending, p.cfg.memory())
 	if err != nil {
 		return err
 	}
+
+	// Nothing is deleted or added before all that was read is durable.
+	if err := j.syncLastBatch(&found); err != nil {
+		return err
+	}
+	for _, path := range found.obsolete {
+		j.deleteFile(path)
+	}
+	j.segments, j.lastNumber = found.segments, found.next-1
+	j.splitLargeSegments(pending)
+
 	// Restore the order of arrival: compaction may have moved records to later segments.
-	slices.SortStableFunc(pending, func(a, b record) int { return a.at.Compare(b.at) })
+	slices.SortStableFunc(pending, func(a, b storedRecord) int { return a.at.Compare(b.at) })
 	for _, r := range pending {
 		p.addReplayed(r)
 		p.limits.replayedUntil = r.at
 	}
 	p.logDropped(p.dropOverLimit(), p.table.height)
-	s := &segment{number: found.next}
-	if j.file, s.size, err = j.create(head{genesis: j.genesis, number: s.number, base: s.number}, p.recorded()); err != nil {
+
+	if err := j.rotate(); err != nil {
 		return err
 	}
-	s.live = s.size - headSize
-	for e := range p.recorded() {
-		e.segment = s
-	}
-	j.segments = []*segment{s}
-	for _, path := range found.paths {
-		j.deleteFile(path)
-	}
+	j.release(p.takeFreed())
+
 	if found.Transactions > 0 {
 		j.log.Info("journal replayed", "dir", j.dir, "transactions", found.Transactions, "still_pending", len(p.table.available))
 	}
+	return nil
+}
+
+// readPending returns the records of the pending transactions, in the journal's order. Only these stay in memory.
+func (j *journal) readPending(found *scan, isPending func(*block.Tx) (bool, error), limit memory.Limit) (pending []storedRecord, err error) {
+	var bytes int64
+	err = j.read(found, func(r storedRecord) error {
+		if is, err := isPending(r.tx); !is {
+			return err
+		}
+		pending = append(pending, r)
+
+		// The warning comes at once, since the kernel may end the process before the end of the journal.
+		fitted := limit.Holds(bytes)
+		bytes += int64(r.tx.Size())
+		if fitted && !limit.Holds(bytes) {
+			j.log.Warn("the journal's pending transactions may not fit into the memory limit", "limit", limit.String(),
+				"remedy", "if the peer is killed, raise the limit until they are committed")
+		}
+		return nil
+	})
+	return pending, err
+}
+
+// syncLastBatch makes the last segment durable as it was read, and removes a torn write from its end. Only its last batch can have
+// missed its sync. That batch is written again, since after a failed sync the kernel may keep the lost pages in its cache as clean.
+func (j *journal) syncLastBatch(found *scan) error {
+	if len(found.segments) == 0 {
+		return nil
+	}
+	last := found.segments[len(found.segments)-1]
+
+	rewrite := func(file *os.File) error {
+		return j.steps.Do("rewrite", func() error {
+			batch := io.NewSectionReader(file, found.lastBatch, last.size-found.lastBatch)
+			_, err := io.Copy(io.NewOffsetWriter(file, found.lastBatch), batch)
+			return err
+		})
+	}
+	if err := j.truncate(last, last.size, rewrite); err != nil {
+		return err
+	}
+	return j.steps.SyncDir(j.dir)
+}
+
+// truncate durably shortens a segment that is not open, and calls edit before the sync.
+func (j *journal) truncate(s *segment, size int64, edit func(*os.File) error) error {
+	path := j.path(s.number)
+	defer diskwatch.Begin(path)()
+	file, err := diskwatch.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close() // the sync reports the errors of all writes
+
+	err = j.steps.Do("truncate", func() error { return file.Truncate(size) })
+	if err == nil {
+		err = edit(file)
+	}
+	if err == nil {
+		err = j.steps.Do("sync truncated", file.Sync)
+	}
+	if err != nil {
+		return fmt.Errorf("syncing %s: %w", path, withoutPath(err))
+	}
+
+	s.size = size
 	return nil
 }
 
@@ -121,168 +184,15 @@ func (p *Pool) isPending(t *block.Tx) (bool, error) {
 }
 
 // addReplayed makes a replayed transaction available, unless it is a duplicate.
-func (p *Pool) addReplayed(r record) {
-	if p.table.entries[r.tx.ID()] == nil {
-		e := p.table.add(r.tx, r.at, "")
-		e.local = true
-		p.local.Pending += r.tx.Size()
-		p.table.makeAvailable(e)
+func (p *Pool) addReplayed(r storedRecord) {
+	if p.table.entries[r.tx.ID()] != nil {
+		return
 	}
-}
 
-// Contents describes the content of a journal.
-type Contents struct {
-	// Segments is the number of current segments. Transactions is the number of records in them, committed
-	// transactions included.
-	Segments, Transactions int
-	// Dropped is the size of a torn write, which the next start drops. It was never acknowledged. Torn is the path of
-	// the file that ends with the torn write. Both are zero if there is none.
-	Dropped int64
-	Torn    string
-}
-
-// Verify checks a network's journal. It reads the journal in the same way as Open, but changes nothing. If the directory
-// does not exist, Verify returns the zero value and no error.
-func Verify(dir string, genesis block.ID) (Contents, error) {
-	j := &journal{dir: dir, genesis: genesis, log: slog.New(slog.DiscardHandler)}
-	found, err := j.scanDir()
-	if errors.Is(err, fs.ErrNotExist) {
-		return Contents{}, nil
-	}
-	if err == nil {
-		err = j.read(&found, func(record) error { return nil })
-	}
-	if err != nil {
-		return found.Contents, fmt.Errorf("journal %s: %w", dir, err)
-	}
-	return found.Contents, nil
-}
-
-// scan is the result of scanDir.
-type scan struct {
-	Contents
-	paths []string // paths of all segments, including superseded and unfinished ones
-	next  uint64   // number of the next segment
-	heads []head   // heads of the current segments
-}
-
-// scanDir reads the journal's directory and finds the current segments.
-func (j *journal) scanDir() (scan, error) {
-	f := scan{next: 1}
-	files, err := os.ReadDir(j.dir) // sorted by name, and so by number
-	if err != nil {
-		return f, err
-	}
-	base := uint64(0) // number of the lowest current segment
-	for _, file := range files {
-		if homefile.IsLitter(file.Name()) {
-			continue
-		}
-		path := filepath.Join(j.dir, file.Name())
-		isSegment := strings.HasSuffix(path, ".journal")
-		isUnfinished := strings.HasSuffix(path, ".journal"+durable.Unfinished) // a crash has interrupted the creation of the segment
-		if isSegment || isUnfinished {
-			f.paths = append(f.paths, path)
-		}
-		if !isSegment {
-			continue
-		}
-		h, err := j.readHead(path)
-		if err != nil {
-			return f, err
-		}
-		f.heads = append(f.heads, h)
-		base = max(base, h.base)
-		f.next = h.number + 1
-	}
-	f.heads = slices.DeleteFunc(f.heads, func(h head) bool { return h.number < base }) // remove superseded segments
-	f.Segments = len(f.heads)
-	return f, nil
-}
-
-// read calls fn for each record in the current segments.
-func (j *journal) read(f *scan, fn func(record) error) error {
-	for i, h := range f.heads {
-		isLast := i == len(f.heads)-1
-		if err := j.readSegment(f, h, isLast, fn); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (j *journal) readHead(path string) (head, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return head{}, err
-	}
-	defer file.Close()
-	h, err := readHead(file)
-	switch {
-	case err != nil:
-		return head{}, damaged(path, 0, err)
-	case h.genesis != j.genesis:
-		return head{}, fmt.Errorf("%s belongs to network %s, not %s: give this network a directory of its own, or move the file away", path, h.genesis, j.genesis)
-	case j.path(h.number) != path:
-		return head{}, fmt.Errorf("%s is segment %d, and should have the name %s: rename the file, or move it away", path, h.number, j.path(h.number))
-	}
-	return h, nil
-}
-
-// readSegment calls fn for each record in a segment. If the segment is the last one, readSegment drops a torn write at its end.
-func (j *journal) readSegment(f *scan, h head, isLast bool, fn func(record) error) error {
-	path := j.path(h.number)
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	at := int64(headSize) // offset of the next record
-	if h.seed == 0 {
-		at -= 4 // heads of versions 1 and 2 have no seed
-	}
-	if _, err := file.Seek(at, io.SeekStart); err != nil {
-		return err
-	}
-	r := bufio.NewReaderSize(file, 1<<20)
-	for {
-		rec, n, err := h.seed.readRecord(r)
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case errors.Is(err, errTorn) && isLast:
-			f.Torn = path
-			f.Dropped, err = j.dropTorn(h, file, at)
-			return err
-		case err != nil:
-			return damaged(path, at, err)
-		}
-		if err := fn(rec); err != nil {
-			return err
-		}
-		f.Transactions++
-		at += int64(n)
-	}
-}
-
-// dropTorn handles a damaged record in the last segment. If it is a torn write that was never acknowledged, dropTorn logs
-// this and returns the size of the rest of the file, which the caller then ignores. Otherwise it returns an error.
-func (j *journal) dropTorn(h head, file *os.File, at int64) (int64, error) {
-	if _, err := file.Seek(at, io.SeekStart); err != nil {
-		return 0, err
-	}
-	tail, err := io.ReadAll(file)
-	if err != nil {
-		return 0, err
-	}
-	if h.seed != 0 && h.seed.acknowledged(tail) {
-		return 0, damaged(file.Name(), at, fmt.Errorf("%w, and later writes follow, so that its transactions may have been acknowledged", errTorn))
-	}
-	j.log.Warn("journal ends in a torn write, which was never acknowledged: dropped", "path", file.Name(), "offset", at, "bytes", len(tail))
-	return int64(len(tail)), nil
-}
-
-// damaged returns the error for a damaged segment, with the remedy.
-func damaged(path string, at int64, err error) error {
-	return fmt.Errorf("%s, offset %d: %w: move the file away to start without the acknowledged transactions in it", path, at, err)
+	e := p.table.add(r.tx, r.at, "")
+	e.local = true
+	e.segment = r.segment
+	r.segment.live += recordSize(r.tx)
+	p.local.Pending += r.tx.Size()
+	p.table.makeAvailable(e)
 }

@@ -9,26 +9,28 @@ import (
 	"testing"
 
 	"grapevine/block"
+	"grapevine/internal/test/testkit"
 )
 
-// The segment that a start writes is synced before it is current, so that no record in it is a torn write, however
-// many there are: a damaged byte in one transaction does not drop the others.
+// A start syncs what it has read, and begins a new segment. So no replayed record counts as a torn write later: a damaged byte in one
+// transaction does not drop the others.
 func TestLargeFlippedByteInAReplayedSegment(t *testing.T) {
 	first := Config{Journal: t.TempDir()}
 	mustSubmit(t, mustOpen(t, first), t0, run('a', 5)...)
 	if err := mustOpen(t, first).Close(); err != nil {
 		t.Fatal(err)
 	}
-	name := filepath.Join(first.Journal, "0000000000000002.journal")
+	name := filepath.Join(first.Journal, "0000000000000001.journal")
 	whole, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	record := recordOverhead + block.TxOverhead
-	for at := headSize; at < headSize+4*record; at++ { // not the last one, which a crash may have truncated
+	for at := headSize; at < headSize+5*record; at++ {
 		broken := bytes.Clone(whole)
 		broken[at] ^= 1 << (at % 8)
 		dir := t.TempDir()
+		testkit.NoError(t, os.CopyFS(dir, os.DirFS(first.Journal)))
 		path := filepath.Join(dir, filepath.Base(name))
 		if err := os.WriteFile(path, broken, 0o600); err != nil {
 			t.Fatal(err)
@@ -122,4 +124,28 @@ func TestVerify(t *testing.T) {
 	broken[headSize+20] ^= 1
 	try("damaged", broken, Contents{Segments: 1, Torn: path}, "later writes follow")
 	try("another network's", head{genesis: block.ID{9}, number: 1, seed: 1}.bytes(), Contents{}, "belongs to network")
+}
+
+// After a failed sync, the next start reads the lost batch from the kernel's cache. It must be durable before it is acknowledged.
+func TestBatchOfAFailedSyncIsWrittenAgainAtTheStart(t *testing.T) {
+	d := newDisk(t.TempDir())
+	cfg := Config{Journal: d.dir}
+	txs := run('a', 3)
+
+	p := testkit.Must(open(cfg, d.durable))
+	mustSubmit(t, p, t0, txs[0])
+	d.fail = len(d.steps) + 2 // append, sync
+	if _, err := p.Submit(t0, txs[1:]); err == nil {
+		t.Fatal("the sync has not failed")
+	}
+	testkit.NoError(t, p.Close())
+
+	p = testkit.Must(open(cfg, d.durable))
+	wantAll(t, testkit.Must(p.Submit(t0, txs)), Duplicate)
+	testkit.NoError(t, p.Close())
+
+	d.crash(t)
+	if got := len(mustOpen(t, cfg).Journalled()); got != len(txs) {
+		t.Errorf("%d of %d acknowledged transactions have survived the power failure", got, len(txs))
+	}
 }

@@ -159,7 +159,7 @@ func TestRestartDuringSubmit(t *testing.T) {
 		t.Fatalf("%v", verdicts)
 	}
 	s := p.journal.segments[0]
-	if want := int64(recordOverhead + block.TxOverhead); len(p.journal.segments) != 1 || s.live != want || p.table.entries[txs[0].ID()].segment != s {
+	if want := int64(recordOverhead + block.TxOverhead); len(p.journal.segments) != 2 || s.live != want || p.table.entries[txs[0].ID()].segment != s {
 		t.Errorf("segment %d keeps %d bytes, want %d", s.number, s.live, want)
 	}
 	if err := errors.Join(p.Close(), p.restartJournal()); err != nil || !errors.Is(p.Failed(), ErrJournal) {

@@ -275,18 +275,20 @@ type pendingVerdict struct {
 // not in the journal yet to the next batch. It returns the verdicts that are valid only if a journal write succeeds as
 // pending. If early is set, the new entries are available at once.
 func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict, early bool) ([]pendingVerdict, ticket) {
+	r := p.disk.newRequest()
+	defer p.disk.warnIfFull(r)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.disk.deductClaims(r, p.local)
 
 	var pending []pendingVerdict
 	var fresh []*entry // the entries without a journal write
-	full := fullSenders{}
 	for i, t := range txs {
 		if verdicts[i].Status != undecided {
 			continue
 		}
 
-		e, verdict := p.addSubmitted(now, t, full)
+		e, verdict := p.addSubmitted(now, t, r)
 		verdicts[i] = verdict
 		if e == nil || e.local {
 			continue // refused, recently committed, or already acknowledged
@@ -316,10 +318,17 @@ func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict, early
 
 // addSubmitted finds or adds the entry of a client's transaction. A new entry is not available yet. The entry is nil
 // if the transaction is refused or committed. The caller must hold mu.
-func (p *Pool) addSubmitted(now time.Time, t *block.Tx, full fullSenders) (*entry, Verdict) {
+func (p *Pool) addSubmitted(now time.Time, t *block.Tx, r *request) (*entry, Verdict) {
 	const clients = "" // the name of their source
 
 	if e := p.table.entries[t.ID()]; e != nil {
+		needsRecord := !e.local && !e.isPending // a neighbour has delivered it
+		if needsRecord {
+			if err := r.claimDisk(t); err != nil {
+				return nil, refused(err)
+			}
+		}
+
 		p.table.adopt(e, clients, false)
 		if e.isAvailable() {
 			e.markOwn()
@@ -329,7 +338,7 @@ func (p *Pool) addSubmitted(now time.Time, t *block.Tx, full fullSenders) (*entr
 	if p.recent.has(t.ID()) {
 		return nil, Verdict{Status: Committed}
 	}
-	if err := p.admitInOrder(t, full); err != nil {
+	if err := p.admitInOrder(t, r); err != nil {
 		return nil, refused(err)
 	}
 

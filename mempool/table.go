@@ -154,10 +154,10 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 		return nil
 	case len(s.entries) >= s.cfg.MaxTxs:
 		return fmt.Errorf("transaction %s: %w: %d transactions are pending, the limit is %d; try again after the next blocks",
-			t.ID().Short(), ErrFull, len(s.entries), s.cfg.MaxTxs)
+			t.ID().Short(), s.fullError(s.cfg.MaxTxs, DefaultMaxTxs), len(s.entries), s.cfg.MaxTxs)
 	case s.bytes+t.Size() > s.cfg.MaxBytes:
 		return fmt.Errorf("transaction %s: %w: %d bytes are pending, and its %d would exceed the limit of %d; try again after the next blocks",
-			t.ID().Short(), ErrFull, s.bytes, t.Size(), s.cfg.MaxBytes)
+			t.ID().Short(), s.fullError(s.cfg.MaxBytes, DefaultMaxBytes), s.bytes, t.Size(), s.cfg.MaxBytes)
 	case s.exceedsShare(from, t.Size()):
 		src := s.sources[from]
 		return fmt.Errorf("transaction %s: %w for the neighbour that sent it: %d of its transactions with %d bytes are pending, beside those of %d other sources",
@@ -167,6 +167,15 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 			t.ID().Short(), ErrSenderFull, snd.entries, t.Sender, s.cfg.MaxPerSender)
 	}
 	return nil
+}
+
+// fullError returns the error for a limit that is reached. It names the memory if that has lowered the limit's default.
+func (s *txTable) fullError(limit, usual int) error {
+	followsMemory := limit < usual && limit == s.cfg.memory().Scale(usual)
+	if !followsMemory {
+		return ErrFull
+	}
+	return fmt.Errorf("%w: this peer's memory is limited to %v, and %w", ErrBusy, s.cfg.memory(), ErrFull)
 }
 
 // checkExpired returns an error if a transaction has expired before the next block. A configuration transaction expires when

@@ -51,6 +51,7 @@ func (n *Node) openApp() error {
 	if err != nil {
 		return err
 	}
+	store.CheckRoom = reserve{&n.view, n.cfg.Dir}.check
 	n.closers = append(n.closers, store.Close)
 	n.app = execution.New(execution.Config{
 		App: n.cfg.App, Ledger: n.ledger, Store: store, Trust: n.cfg.AppTrust, Logger: n.cfg.Logger,

@@ -102,6 +102,9 @@ type Config struct {
 	PoolMaxTxs       int
 	PoolMaxBytes     int
 	PoolMaxPerSender int
+	// MemoryLimit is the memory that the node may use, in bytes. Below 1 GiB it lowers the defaults of the pool, and the sizes of the
+	// other large buffers. The node neither reads a container's limit nor changes Go's: see debug.SetMemoryLimit. Zero means no limit.
+	MemoryLimit int64
 
 	// Orderer replaces the built-in orderer. If it is nil, the node orders transactions while the chain's rules name its
 	// key, alone or with others.

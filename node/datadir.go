@@ -13,6 +13,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/files/homelock"
 	"grapevine/ledger"
 	"grapevine/p2p"
 )
@@ -41,6 +42,9 @@ func (n *Node) openDir() error {
 	}
 	if err := durable.MkdirAll(n.cfg.Dir, 0o755); err != nil {
 		return fmt.Errorf("creating the data directory: %w", err)
+	}
+	if !homelock.IsHeld(n.cfg.Dir) {
+		removeFailedCopies(n.cfg.Dir)
 	}
 	if err := n.holdHome(); err != nil {
 		return fmt.Errorf("opening the data directory: %w", err)

@@ -3,12 +3,65 @@ package node
 import (
 	"context"
 	"fmt"
+	"math"
+	"path/filepath"
 	"time"
 
+	"grapevine/durable"
 	"grapevine/internal/app/certificate"
 	"grapevine/internal/app/snapshots"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/diskwatch"
+	"grapevine/internal/files/homefile"
 	"grapevine/internal/hooks/ledgerhook"
 )
+
+// commitOverhead is the space that a backlog takes in the ledger beside its own bytes: the index, and what the ledger allocates ahead.
+const commitOverhead = 16 << 20
+
+// reserve keeps the writers in a data directory from taking the space that the ledger needs for its next block.
+type reserve struct {
+	*view
+	dir string
+}
+
+// roomInLedger returns the free bytes on the ledger's volume above its reserve. They are negative if the reserve is not free.
+func (r reserve) roomInLedger() int64 {
+	free, reserve, err := ledgerhook.DiskSpace(filepath.Join(r.dir, ledgerDir), r.rules().Limits)
+	if err != nil {
+		return math.MaxInt64 // the next write reports a disk that fails
+	}
+	return int64(free) - int64(reserve)
+}
+
+// roomForTxs is mempool.Config.DiskRoom. The journal may have a volume of its own, which needs no reserve.
+func (r reserve) roomForTxs() int64 {
+	room := r.roomInLedger() - commitOverhead
+	if free, _, err := ledgerhook.DiskSpace(filepath.Join(r.dir, journalDir), r.rules().Limits); err == nil {
+		room = min(room, int64(free))
+	}
+	return room
+}
+
+// check returns an error unless the ledger's reserve stays free if so many bytes are written.
+func (r reserve) check(bytes int64) error {
+	if room := r.roomInLedger(); room < bytes {
+		return fmt.Errorf("the disk is full: %d KiB are needed, and %d are free beside the reserve of %s: make room",
+			(bytes+1023)>>10, max(room, 0)>>10, filepath.Join(r.dir, ledgerDir))
+	}
+	return nil
+}
+
+// removeFailedCopies deletes the large files that a crash or an earlier release has left unfinished. They may have filled the disk, so
+// this comes before the ledger is opened. No other peer may run in the home.
+func removeFailedCopies(home string) {
+	for _, dir := range []string{journalDir, homefile.GatewayIndex} {
+		paths, _ := dirglob.Match(filepath.Join(home, dir), "*"+durable.Unfinished) // the directory's owner reports errors
+		for _, path := range paths {
+			diskwatch.Remove(path)
+		}
+	}
+}
 
 // checkSnapshotSpace returns an error unless a directory has room for another chunk of a snapshot of some size.
 func (v *view) checkSnapshotSpace(dir string, size int64) error {

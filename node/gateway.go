@@ -30,7 +30,7 @@ func (n *Node) openGateway() (err error) {
 	}
 	n.gateway = gateway.Open(gateway.Config{
 		Key: key, Dir: n.path(homefile.GatewayIndex), ChainID: n.cfg.Genesis.ChainID,
-		Ledger: n.ledger, Pool: n.pool, App: n.app, Submit: n.submitForClient, Logger: n.cfg.Logger,
+		Ledger: n.ledger, Pool: n.pool, App: n.app, Submit: n.submitForClient, Logger: n.cfg.Logger, CheckRoom: reserve{&n.view, n.cfg.Dir}.check,
 		Peer: func() gateway.Peer {
 			return gateway.Peer{Key: n.cfg.Key.Public(), Name: cmp.Or(n.nameOf(n.ID()), string(n.ID())), API: n.APIAddr(), Orderer: n.isOrderer(), Problem: n.Ready()}
 		},

@@ -234,6 +234,8 @@ func (n *Node) openPool() error {
 		Unsent:         func() int { return n.driver.UnsentToOrderers() },
 		Height:         n.ledger.Tip().Height,
 		Journal:        n.path(journalDir),
+		DiskRoom:       reserve{&n.view, n.cfg.Dir}.roomForTxs,
+		MemoryLimit:    n.cfg.MemoryLimit,
 		MaxTxs:         n.cfg.PoolMaxTxs,
 		MaxBytes:       n.cfg.PoolMaxBytes,
 		MaxPerSender:   n.cfg.PoolMaxPerSender,
@@ -266,6 +268,7 @@ func (n *Node) openHost() error {
 		Dir:          n.cfg.Dir,
 		MaxMembers:   n.cfg.MaxMembers,
 		Neighbours:   n.cfg.Neighbours,
+		MemoryLimit:  n.cfg.MemoryLimit,
 		Validate: func(ctx context.Context, from wire.PeerID, data []byte) p2p.Verdict {
 			return n.driver.Validate(ctx, from, data)
 		},
@@ -353,6 +356,8 @@ func (n *Node) openAPI() error {
 		Access:     n.cfg.APIAccess,
 		OnRefusal:  func(code string) { n.apiRefusals.WithLabelValues(code).Inc() },
 		OnOverload: n.overload.note,
+
+		MemoryLimit: n.cfg.MemoryLimit,
 
 		Genesis: n.cfg.Genesis,
 		Ledger:  n.ledger,

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"path/filepath"
 	"testing"
 
 	"grapevine/block"
 	"grapevine/internal/app/exchange"
 	"grapevine/internal/app/statesync"
+	"grapevine/internal/files/homefile"
 	"grapevine/internal/hooks/ledgerhook"
 	"grapevine/ledger"
 )
@@ -18,12 +20,12 @@ func SnapshotStatus(n *Node) statesync.Status {
 	return n.snapshots.Status()
 }
 
-// FillSnapshotDisk makes snapshots see a disk with so many bytes more than the ledger needs, while isFull returns true.
+// FillSnapshotDisk gives the snapshots a volume of their own, with so many bytes more than the ledger needs, while isFull returns true.
 func FillSnapshotDisk(t *testing.T, room uint64, isFull func() bool) {
 	t.Cleanup(func() { ledgerhook.DiskSpace = ledger.DiskSpace })
 	ledgerhook.DiskSpace = func(dir string, limits block.Limits) (free, needed uint64, err error) {
 		free, needed, err = ledger.DiskSpace(dir, limits)
-		if isFull() {
+		if filepath.Base(dir) == homefile.Snapshots && isFull() {
 			free = needed + room
 		}
 		return free, needed, err

@@ -14,6 +14,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/machine/memory"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -66,6 +67,8 @@ type Config struct {
 	// lane. Zero means 256 MiB. When the total size reaches this maximum, the host disconnects the neighbour with the
 	// largest queues.
 	TotalQueueBytes int
+	// MemoryLimit is the memory of the whole node, in bytes. Below 1 GiB it lowers the default of TotalQueueBytes. Zero means no limit.
+	MemoryLimit int64
 	// MaxNeighbours is the maximum number of neighbours. Zero means four times Neighbours. A quarter of the places is
 	// reserved for peers that this host has selected. If there is no free place, a new neighbour may replace a neighbour that
 	// has recently delivered no valid block or transaction. An orderer accepts the other orderers even beyond the maximum.
@@ -172,7 +175,7 @@ func (c Config) withDefaults() Config {
 	if c.Network.FormOf == nil {
 		c.Network.FormOf = func(block.ID) (string, bool) { return "", false }
 	}
-	c.TotalQueueBytes = cmp.Or(c.TotalQueueBytes, 256<<20)
+	c.TotalQueueBytes = cmp.Or(c.TotalQueueBytes, memory.Limit(c.MemoryLimit).Scale(256<<20))
 	c.Neighbours = cmp.Or(c.Neighbours, membership.DefaultActive)
 	c.MaxNeighbours = cmp.Or(c.MaxNeighbours, 4*c.Neighbours)
 	return c

@@ -3930,24 +3930,25 @@ type GetStatusResponse struct {
 	Ready            bool                   `protobuf:"varint,16,opt,name=ready,proto3" json:"ready,omitempty"`
 	Reason           string                 `protobuf:"bytes,17,opt,name=reason,proto3" json:"reason,omitempty"` // why it is not ready
 	Limits           *Limits                `protobuf:"bytes,18,opt,name=limits,proto3" json:"limits,omitempty"`
-	Note             string                 `protobuf:"bytes,19,opt,name=note,proto3" json:"note,omitempty"`                                                  // what keeps transactions from being ordered though the node is ready: the orderer is not heard of; else empty
-	Orderers         []*Orderer             `protobuf:"bytes,20,rep,name=orderers,proto3" json:"orderers,omitempty"`                                          // all peers that may make blocks
-	OrdererThreshold uint32                 `protobuf:"varint,21,opt,name=orderer_threshold,json=ordererThreshold,proto3" json:"orderer_threshold,omitempty"` // how many orderers must sign a block
-	Leader           string                 `protobuf:"bytes,22,opt,name=leader,proto3" json:"leader,omitempty"`                                              // peer ID of the orderer that makes the blocks; empty: there is none, or it is not known
-	Term             uint64                 `protobuf:"varint,23,opt,name=term,proto3" json:"term,omitempty"`                                                 // Raft's term; 0 unless this node is an orderer of Raft
-	Keep             string                 `protobuf:"bytes,25,opt,name=keep,proto3" json:"keep,omitempty"`                                                  // how much of the chain the node keeps: "all", disk space, days ("30d") or a number of blocks
-	DiskBytes        int64                  `protobuf:"varint,26,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`                      // what the ledger takes on the disk
-	Backfill         string                 `protobuf:"bytes,27,opt,name=backfill,proto3" json:"backfill,omitempty"`                                          // which blocks below base the node is fetching, or that it should keep them and no neighbour has them; else empty
-	Halted           string                 `protobuf:"bytes,24,opt,name=halted,proto3" json:"halted,omitempty"`                                              // why this node appends no more blocks, until the administrators decide; empty: it goes on
-	Warning          string                 `protobuf:"bytes,28,opt,name=warning,proto3" json:"warning,omitempty"`                                            // that no further orderer may fail, and which ones have failed; else empty
-	Bft              *BFTStatus             `protobuf:"bytes,29,opt,name=bft,proto3" json:"bft,omitempty"`                                                    // absent unless this node is an orderer of BFT
-	App              *AppStatus             `protobuf:"bytes,30,opt,name=app,proto3" json:"app,omitempty"`                                                    // absent unless this node has an application
-	Name             string                 `protobuf:"bytes,31,opt,name=name,proto3" json:"name,omitempty"`                                                  // as in Member
-	Bottleneck       string                 `protobuf:"bytes,32,opt,name=bottleneck,proto3" json:"bottleneck,omitempty"`                                      // what limits the throughput now, as this node sees it: docs/reference.md lists the values
-	BlockLimitBytes  uint64                 `protobuf:"varint,33,opt,name=block_limit_bytes,json=blockLimitBytes,proto3" json:"block_limit_bytes,omitempty"`  // the largest body that the next block may have; 0 unless this node makes the blocks
-	Ordering         string                 `protobuf:"bytes,34,opt,name=ordering,proto3" json:"ordering,omitempty"`                                          // the protocol of the orderers: solo, bft or raft; empty in releases up to 0.6.0
-	Fanout           uint32                 `protobuf:"varint,35,opt,name=fanout,proto3" json:"fanout,omitempty"`                                             // the setting fanout: to how many neighbours a block is pushed; 0: computed from the network's size
-	PromptRefusals   bool                   `protobuf:"varint,36,opt,name=prompt_refusals,json=promptRefusals,proto3" json:"prompt_refusals,omitempty"`       // the node knows prompt_refusals and ids of SubmitTxsRequest; false in releases up to 0.7.0
+	Note             string                 `protobuf:"bytes,19,opt,name=note,proto3" json:"note,omitempty"`                                                    // what keeps transactions from being ordered though the node is ready: the orderer is not heard of; else empty
+	Orderers         []*Orderer             `protobuf:"bytes,20,rep,name=orderers,proto3" json:"orderers,omitempty"`                                            // all peers that may make blocks
+	OrdererThreshold uint32                 `protobuf:"varint,21,opt,name=orderer_threshold,json=ordererThreshold,proto3" json:"orderer_threshold,omitempty"`   // how many orderers must sign a block
+	Leader           string                 `protobuf:"bytes,22,opt,name=leader,proto3" json:"leader,omitempty"`                                                // peer ID of the orderer that makes the blocks; empty: there is none, or it is not known
+	Term             uint64                 `protobuf:"varint,23,opt,name=term,proto3" json:"term,omitempty"`                                                   // Raft's term; 0 unless this node is an orderer of Raft
+	Keep             string                 `protobuf:"bytes,25,opt,name=keep,proto3" json:"keep,omitempty"`                                                    // how much of the chain the node keeps: "all", disk space, days ("30d") or a number of blocks
+	DiskBytes        int64                  `protobuf:"varint,26,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`                        // what the ledger takes on the disk
+	Backfill         string                 `protobuf:"bytes,27,opt,name=backfill,proto3" json:"backfill,omitempty"`                                            // which blocks below base the node is fetching, or that it should keep them and no neighbour has them; else empty
+	Halted           string                 `protobuf:"bytes,24,opt,name=halted,proto3" json:"halted,omitempty"`                                                // why this node appends no more blocks, until the administrators decide; empty: it goes on
+	Warning          string                 `protobuf:"bytes,28,opt,name=warning,proto3" json:"warning,omitempty"`                                              // that no further orderer may fail, and which ones have failed; else empty
+	Bft              *BFTStatus             `protobuf:"bytes,29,opt,name=bft,proto3" json:"bft,omitempty"`                                                      // absent unless this node is an orderer of BFT
+	App              *AppStatus             `protobuf:"bytes,30,opt,name=app,proto3" json:"app,omitempty"`                                                      // absent unless this node has an application
+	Name             string                 `protobuf:"bytes,31,opt,name=name,proto3" json:"name,omitempty"`                                                    // as in Member
+	Bottleneck       string                 `protobuf:"bytes,32,opt,name=bottleneck,proto3" json:"bottleneck,omitempty"`                                        // what limits the throughput now, as this node sees it: docs/reference.md lists the values
+	BlockLimitBytes  uint64                 `protobuf:"varint,33,opt,name=block_limit_bytes,json=blockLimitBytes,proto3" json:"block_limit_bytes,omitempty"`    // the largest body that the next block may have; 0 unless this node makes the blocks
+	Ordering         string                 `protobuf:"bytes,34,opt,name=ordering,proto3" json:"ordering,omitempty"`                                            // the protocol of the orderers: solo, bft or raft; empty in releases up to 0.6.0
+	Fanout           uint32                 `protobuf:"varint,35,opt,name=fanout,proto3" json:"fanout,omitempty"`                                               // the setting fanout: to how many neighbours a block is pushed; 0: computed from the network's size
+	PromptRefusals   bool                   `protobuf:"varint,36,opt,name=prompt_refusals,json=promptRefusals,proto3" json:"prompt_refusals,omitempty"`         // the node knows prompt_refusals and ids of SubmitTxsRequest; false in releases up to 0.7.0
+	MemoryLimitBytes int64                  `protobuf:"varint,37,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"` // the limit from which the node's buffers follow; 0: there is none
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4232,6 +4233,13 @@ func (x *GetStatusResponse) GetPromptRefusals() bool {
 		return x.PromptRefusals
 	}
 	return false
+}
+
+func (x *GetStatusResponse) GetMemoryLimitBytes() int64 {
+	if x != nil {
+		return x.MemoryLimitBytes
+	}
+	return 0
 }
 
 // BFTStatus is what an orderer of BFT has seen since its start.
@@ -6132,7 +6140,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x10\n" +
 	"\x03txs\x18\x02 \x01(\rR\x03txs\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\rR\x05bytes\"\x12\n" +
-	"\x10GetStatusRequest\"\xa8\b\n" +
+	"\x10GetStatusRequest\"\xd6\b\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1a\n" +
 	"\bsoftware\x18\x02 \x01(\tR\bsoftware\x12\x19\n" +
@@ -6177,7 +6185,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x11block_limit_bytes\x18! \x01(\x04R\x0fblockLimitBytes\x12\x1a\n" +
 	"\bordering\x18\" \x01(\tR\bordering\x12\x16\n" +
 	"\x06fanout\x18# \x01(\rR\x06fanout\x12'\n" +
-	"\x0fprompt_refusals\x18$ \x01(\bR\x0epromptRefusals\"\xdc\x01\n" +
+	"\x0fprompt_refusals\x18$ \x01(\bR\x0epromptRefusals\x12,\n" +
+	"\x12memory_limit_bytes\x18% \x01(\x03R\x10memoryLimitBytes\"\xdc\x01\n" +
 	"\tBFTStatus\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\rR\x05round\x12:\n" +
 	"\vlast_change\x18\x02 \x01(\v2\x19.grapevine.v1.RoundChangeR\n" +

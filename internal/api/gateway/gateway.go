@@ -25,6 +25,9 @@ import (
 
 // Config configures a gateway. All fields but Dir are required.
 type Config struct {
+	// CheckRoom returns an error if the disk has no room for so many bytes of the index. Optional.
+	CheckRoom func(bytes int64) error
+
 	// Key signs the transactions.
 	Key sig.Key
 	// Dir is the directory of the index. If it is empty, the index is in memory.
@@ -78,6 +81,7 @@ type Gateway struct {
 // Open opens the index. Transactions are found only while Run runs.
 func Open(cfg Config) *Gateway {
 	g := &Gateway{cfg: cfg, index: openIndex(cfg.Dir, cfg.Ledger.Base()), wrappers: newWrappers()}
+	g.index.checkRoom = cfg.CheckRoom
 	g.batcher = batcher{submit: g.submitToNode, latest: map[string]*batch{}}
 	return g
 }

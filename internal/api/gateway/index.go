@@ -72,6 +72,8 @@ type position struct {
 // The newest entries are in memory, and the others in sorted files, the runs. Runs of similar
 // size are merged, so a search reads few. One goroutine may change the index, and all may call find, position and await.
 type index struct {
+	checkRoom func(bytes int64) error // see Config.CheckRoom
+
 	dir          string // "": all entries are in memory
 	flushEntries int    // the constant, except in tests
 	flushed      uint64 // the height of the last run
@@ -188,10 +190,21 @@ func (x *index) add(entries []entry, at position) error {
 	return nil
 }
 
+// checkRoomFor returns an error if the disk has no room for a run with so many entries.
+func (x *index) checkRoomFor(entries int) error {
+	if x.checkRoom == nil {
+		return nil
+	}
+	return x.checkRoom(int64(headSize + entries*entrySize))
+}
+
 // flush moves the entries in memory into a run.
 func (x *index) flush() error {
 	if x.dir == "" || x.at.height == x.flushed {
 		return nil
+	}
+	if err := x.checkRoomFor(x.unflushed); err != nil {
+		return err
 	}
 	if err := durable.MkdirAll(x.dir, 0o755); err != nil {
 		return err
@@ -211,6 +224,10 @@ func (x *index) flush() error {
 	x.runs, x.recent, x.flushed, x.unflushed = append(x.runs, r), map[key][]entry{}, x.at.height, 0
 	x.mu.Unlock()
 	for n := len(x.runs); n >= 2 && x.runs[n-2].count <= 2*x.runs[n-1].count && x.runs[n-2].count+x.runs[n-1].count <= maxRunEntries; n-- {
+		if x.checkRoomFor(x.runs[n-2].count+x.runs[n-1].count) != nil {
+			return nil // without the merge, searches only read one more file
+		}
+
 		// The merged run replaces the file of the later one. If a crash leaves the earlier one too, searches have the same answers.
 		merged, err := mergeRuns(x.dir, x.runs[n-2], x.runs[n-1], x.prunedBelow)
 		if err == nil {

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"crypto/sha256"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"testing"
@@ -121,5 +122,31 @@ func TestFlushCreatesADeletedDirectory(t *testing.T) {
 	os.RemoveAll(dir)
 	if err := x.flush(); err != nil || openSmall(t, dir).position().height != 1 {
 		t.Errorf("the entry is not stored: %v", err)
+	}
+}
+
+func TestIndexWritesNoRunWithoutRoom(t *testing.T) {
+	x := openSmall(t, t.TempDir())
+	room, full := int64(headSize+x.flushEntries*entrySize), errors.New("full")
+	x.checkRoom = func(bytes int64) error {
+		if bytes > room {
+			return full
+		}
+		return nil
+	}
+	add := func(height uint64) error {
+		var entries []entry
+		for i := range x.flushEntries {
+			entries = append(entries, entry{keyFor(i), height, i, true})
+		}
+		return x.add(entries, position{height: height})
+	}
+
+	if err := errors.Join(add(1), add(2), add(3)); err != nil || len(x.runs) != 2 {
+		t.Fatalf("with room for no merge: %d runs, %v", len(x.runs), err)
+	}
+	room--
+	if err := add(4); !errors.Is(err, full) || len(x.runs) != 2 {
+		t.Errorf("with room for no run: %d runs, %v", len(x.runs), err)
 	}
 }

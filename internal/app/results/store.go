@@ -22,6 +22,9 @@ const segmentBytes = 8 << 20
 // Store has at most one record for each height. One goroutine, the writer, may call Put and Prune, and all may call
 // the other methods.
 type Store struct {
+	// CheckRoom returns an error if the disk has no room for so many bytes. It is optional, and must be set before the first Put.
+	CheckRoom func(bytes int64) error
+
 	dir     directory // without a path, all records are in memory
 	maxSize uint32    // segmentBytes, except in tests
 	closed  atomic.Bool
@@ -105,6 +108,11 @@ func (s *Store) write(r *Record) error {
 	// new one needs, and reopen removes it.
 	if s.stale || r.version > s.version {
 		if err := s.reopen(s.next); err != nil {
+			return err
+		}
+	}
+	if s.CheckRoom != nil {
+		if err := s.CheckRoom(int64(r.Size())); err != nil {
 			return err
 		}
 	}

@@ -38,7 +38,7 @@ var layers = []string{
 	"genesis",
 	"block/sig",
 	"durable",
-	"internal/files internal/text",
+	"internal/files internal/machine internal/text",
 	"block",
 	"coding",
 }

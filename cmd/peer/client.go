@@ -71,7 +71,7 @@ func statusTable(w io.Writer, s *apipb.GetStatusResponse) {
 		{"keep", fmt.Sprintf("%s, %s on the disk", cmp.Or(s.Keep, "all"), report.Size(int(s.DiskBytes)))},
 		{"neighbours", fmt.Sprint(s.Neighbours)},
 		{"pool", fmt.Sprintf("%d transactions, %s", s.PoolTxs, report.Size(int(s.PoolBytes)))},
-	}, throughputRows(s), [][2]string{
+	}, memoryRows(s), throughputRows(s), [][2]string{
 		{"mode", s.Mode},
 		{"started", s.Started},
 		{"addresses", addressText(s.Addrs)}, // last, because its text has several lines

@@ -47,7 +47,7 @@ func Run(ctx context.Context, p Peer) Lines {
 	disk := begin(func() Lines { return slices.Concat(checkOwners(p.Dir), checkDisk(p, s)) })
 	api := begin(func() Lines { return checkAPI(p, s) })
 	app := begin(func() Lines { return checkApp(ctx, p, s) })
-	process := begin(func() Lines { return checkProcess(p.Dir, s) })
+	process := begin(func() Lines { return checkProcess(p, s) })
 	progress := begin(func() Lines { return checkProgress(ctx, s) })
 
 	listeners := checkListeners(p, s)

@@ -33,7 +33,11 @@ func TestLimitsOfTheProcessAreNamed(t *testing.T) {
 	}{
 		{OK, "30 of 4096", group("cpu.max", "max 100000")},
 		{Warn, "5 % of a processor", group("cpu.max", "5000 100000")},
-		{Warn, "short of memory", group("memory.max", "167772160")},
+		{Warn, "is below 256 MiB", group("memory.max", "167772160")},
+		{Warn, "short of memory", func(p *process) { p.memory, p.maxMemory = 500<<20, 512<<20 }},
+		{OK, "0 of 512 MiB of memory", group("memory.max", "536870912")},
+		{OK, "0 MiB of memory", group("memory.limit_in_bytes", "9223372036854771712")},
+		{Warn, "pool_max_bytes", func(p *process) { p.maxMemory, p.poolBytes = 256<<20, 256<<20 }},
 		{Fail, "suspended", group("cgroup.freeze", "1")},
 		{Fail, "used up", func(p *process) { p.descriptors = 4090 }},
 	} {

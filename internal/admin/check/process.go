@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/machine/memory"
 )
 
 // The limits below which a process gets a warning. They are guesses at what a small network needs.
@@ -19,7 +20,6 @@ const (
 	minDescriptors = 1024
 	minCores       = 0.25
 	minFileSize    = 4 << 30
-	minMemory      = 1 << 30 // as the Helm chart advises: a full pool alone has 256 MiB
 	// nearlyAll is the share of a limit from which on it counts as reached.
 	nearlyAll = 0.9
 )
@@ -33,17 +33,24 @@ type process struct {
 	memory, maxMemory           float64 // in bytes
 	maxFileSize                 float64
 	maxCores                    float64
+
+	poolTxs, poolBytes int // its settings
 }
 
 // checkProcess examines the process that runs a home's peer.
-func checkProcess(dir string, s state) (lines Lines) {
+func checkProcess(peer Peer, s state) (lines Lines) {
 	if s.isStopped {
 		return nil
 	}
-	p, err := findProcess(dir)
+	p, err := findProcess(peer.Dir)
 	if err != nil {
 		lines.add(Skip, "process", "its state and limits", err.Error(), "")
 		return lines
+	}
+
+	p.poolTxs, p.poolBytes = peer.PoolMaxTxs, peer.PoolMaxBytes
+	if known := s.status.GetMemoryLimitBytes(); known > 0 { // it may be that of a parent group
+		p.maxMemory = min(p.maxMemory, float64(known))
 	}
 	return p.judge()
 }
@@ -139,13 +146,15 @@ func (p process) judge() (lines Lines) {
 		lines.add(Warn, topic, tried, "its limit is low: "+descriptors, raiseDescriptors)
 	}
 
-	const raiseMemory = "raise MemoryMax in its unit, or its container's limit"
-	memory := fmt.Sprintf("%.0f of %.0f MiB", p.memory/mebibyte, p.maxMemory/mebibyte)
-	switch {
-	case p.memory >= nearlyAll*p.maxMemory:
-		lines.add(Warn, topic, tried, "it is short of memory: "+memory, raiseMemory)
-	case p.maxMemory < minMemory:
-		lines.add(Warn, topic, tried, "under load it may be short of memory: "+memory, raiseMemory+", to 1 GiB or more")
+	used := fmt.Sprintf("%.0f MiB", p.memory/mebibyte)
+	if limit := p.memoryLimit(); limit > 0 {
+		used = fmt.Sprintf("%.0f of %v", p.memory/mebibyte, limit)
+	}
+	if p.memory >= nearlyAll*p.maxMemory {
+		lines.add(Warn, topic, tried, "it is short of memory: "+used, "raise MemoryMax in its unit, or its container's limit")
+	}
+	for _, d := range p.memoryLimit().Doubts(p.poolTxs, p.poolBytes) {
+		lines.add(Warn, topic, tried, d.Why, d.Remedy)
 	}
 
 	if p.maxCores < minCores {
@@ -158,7 +167,15 @@ func (p process) judge() (lines Lines) {
 	}
 
 	if len(lines) == 0 {
-		lines.pass(topic, tried, fmt.Sprintf("%.0f MiB of memory, %s", p.memory/mebibyte, descriptors))
+		lines.pass(topic, tried, used+" of memory, "+descriptors)
 	}
 	return lines
+}
+
+// memoryLimit returns zero if there is no limit, for which version 1 of cgroups has a number near the largest.
+func (p process) memoryLimit() memory.Limit {
+	if p.maxMemory > math.MaxInt64/2 {
+		return 0
+	}
+	return memory.Limit(p.maxMemory)
 }

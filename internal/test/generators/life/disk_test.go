@@ -35,18 +35,22 @@ func (p *peer) makeRoom() bool {
 	return isFull
 }
 
-// diskSpace replaces ledger.DiskSpace. Only snapshots take room, since the ledgers are in memory.
+// diskSpace replaces ledger.DiskSpace. Only snapshots and journals take room, since the ledgers are in memory.
 func (w *network) diskSpace(dir string, limits block.Limits) (free, needed uint64, err error) {
-	_, needed, err = ledger.DiskSpace(dir, limits)
+	_, needed, _ = ledger.DiskSpace(dir, limits) // a ledger's directory need not exist
+	if room, isSmall := w.roomOnSmallDisk(filepath.Dir(dir)); isSmall {
+		return uint64(max(int64(needed)+room, 0)), needed, nil
+	}
+
 	home := strings.TrimSuffix(dir, string(filepath.Separator)+homefile.Snapshots)
 	stored, isTight := w.rooms.Load(home)
 	if !isTight {
-		return needed + ampleRoom, needed, err
+		return needed + ampleRoom, needed, nil
 	}
 
 	room := stored.(uint64)
 	used := bytesBelow(filepath.Join(home, homefile.Snapshots))
-	return needed + room - min(used, room), needed, err
+	return needed + room - min(used, room), needed, nil
 }
 
 // bytesBelow returns the size of the files in a tree. It skips those that the peer deletes meanwhile.

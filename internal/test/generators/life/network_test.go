@@ -37,6 +37,8 @@ type network struct {
 	clients *clients
 	isUp    atomic.Bool // all peers have been ready once
 
+	smallDisks sync.Map // the bytes that the journal may take, by the directory of a home on a small disk
+
 	// These are for lives with mishaps.
 	unreadable   unreadable
 	rooms        sync.Map      // the bytes that snapshots may take, by the directory of a home with a tight disk

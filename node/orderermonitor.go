@@ -161,10 +161,14 @@ func (m *ordererMonitor) ordererLastHeard() (last time.Time) {
 	return last
 }
 
-// reachesQuorum reports whether enough orderers for a block were reachable at the last check. Before the first one it assumes so.
-func (m *ordererMonitor) reachesQuorum() bool {
+// hearsQuorum reports whether this node has heard enough orderers for a block at the last check. Those that are only assumed to run
+// after its start do not count.
+func (m *ordererMonitor) hearsQuorum() bool {
+	if m.hasLiveBlock(time.Now()) {
+		return true
+	}
 	s := m.seen.Load()
-	return s == nil || s.reachable() >= s.rules.Threshold || m.hasLiveBlock(time.Now())
+	return s != nil && s.count(s.isHeard) >= s.rules.Threshold
 }
 
 // isOutage reports whether this node's transactions wait for a quorum. Orderers that only hear of each other form none.

@@ -117,6 +117,13 @@ func (s *ordererStatus) count(holds func(*ordererRecord) bool) (n int) {
 	return n
 }
 
+// isAssumed reports whether an orderer only counts as reachable because this node has just started.
+func (s *ordererStatus) isAssumed(o ordererRecord) bool {
+	return o.reachable && o.LastHeard.IsZero() && o.Peer != s.self
+}
+
+func (s *ordererStatus) isHeard(o *ordererRecord) bool { return o.reachable && !s.isAssumed(*o) }
+
 func (s *ordererStatus) reachable() int {
 	return s.count(func(o *ordererRecord) bool { return o.reachable })
 }
@@ -128,8 +135,8 @@ func (m *ordererMonitor) quorumWarning(s *ordererStatus, now time.Time) string {
 	if len(s.orderers) == 1 || s.running() > s.rules.Threshold || s.reachable() < s.rules.Threshold || !m.isOrderer() && m.catchup.mayHaveOldRules(now) {
 		return ""
 	}
-	if slices.ContainsFunc(s.orderers, func(o ordererRecord) bool { return o.reachable && o.LastHeard.IsZero() && o.Peer != s.self }) {
-		return "" // shortly after the start, that orderer is only assumed to run
+	if slices.ContainsFunc(s.orderers, s.isAssumed) {
+		return ""
 	}
 	text := fmt.Sprintf("no further orderer may fail: %d of %d are running, and the quorum is %d", s.running(), len(s.orderers), s.rules.Threshold)
 	for _, o := range s.orderers {

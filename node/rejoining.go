@@ -75,7 +75,7 @@ func (n *Node) hasCurrentRules() bool {
 	if n.isOrderer() && n.monitor.ready() != nil {
 		return false
 	}
-	return n.monitor.reachesQuorum() && n.catchup.isAtTip()
+	return n.monitor.hearsQuorum() && n.catchup.isAtTip()
 }
 
 // cannotVoteYet returns an error while one of several orderers lacks the blocks on which the others vote. A rolling

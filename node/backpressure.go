@@ -43,7 +43,7 @@ type backPressure struct {
 	pool *mempool.Pool
 	last atomic.Pointer[orderersLoad] // nil: the reports have not been read yet
 
-	isOutage atomic.Bool // no quorum is within reach, so no block would renew the allowance
+	isOutage atomic.Bool // no block comes that would renew the allowance
 
 	mu     sync.Mutex
 	budget backlog.Budget // guarded by mu

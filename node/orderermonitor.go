@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/dissemination/txpace"
 	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/home/founders"
 	"grapevine/mempool"
@@ -25,7 +26,7 @@ const (
 	// request a heartbeat only after at least this time (p2p/membership).
 	maxHeartbeatGap = 4 * time.Second
 	// maxBlockWait is how long transactions may wait without a new block before the orderer is reported as idle (a
-	// guess: longer than any batch timeout).
+	// guess: longer than any batch timeout). A node reports an outage of its own clients' transactions earlier.
 	maxBlockWait = 30 * time.Second
 )
 
@@ -116,10 +117,17 @@ func (m *ordererMonitor) stall(now time.Time) string {
 		return reason + "; transactions wait"
 	}
 	waitingSince := m.waitingSince.Load()
-	if waitingSince == nil || now.Sub(*waitingSince) < maxBlockWait {
+	if waitingSince == nil {
 		return ""
 	}
+	patience := maxBlockWait
+	if m.catchup.driver.IsOutage() {
+		patience = txpace.MinOutage
+	}
 	waited := now.Sub(*waitingSince).Truncate(time.Second)
+	if waited < patience {
+		return ""
+	}
 	if isSolo {
 		return fmt.Sprintf("the orderer is reachable, but has made no block for %v; transactions wait: its own /readyz reports why", waited)
 	}
@@ -169,13 +177,6 @@ func (m *ordererMonitor) hearsQuorum() bool {
 	}
 	s := m.seen.Load()
 	return s != nil && s.count(s.isHeard) >= s.rules.Threshold
-}
-
-// isOutage reports whether this node's transactions wait for a quorum. Orderers that only hear of each other form none.
-func (m *ordererMonitor) isOutage() bool {
-	s := m.seen.Load()
-	isConnected := func(o *ordererRecord) bool { return o.reachable && !o.notConnected }
-	return s != nil && s.count(isConnected) < s.rules.Threshold && !m.hasLiveBlock(time.Now())
 }
 
 // hasLiveBlock reports whether a block arrived recently, other than by catch-up.

@@ -116,3 +116,30 @@ func TestLargeOnlyThePoolLimitsAnOrdererThatIsApartFromItsQuorum(t *testing.T) {
 		}
 	})
 }
+
+// The line between two sites fails, each with two orderers. A member hears all four, but no block can be made.
+func TestLargeOnlyThePoolLimitsAMemberBetweenSplitOrderers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const orderers, member = 4, 4
+		w, _ := meshWithRules(t, orderers+1, asItIs)
+		defer w.stop()
+		w.partition.Store(new(func(from, to net.Addr) bool {
+			a, b := simlinks.Host(from), simlinks.Host(to)
+			return a < orderers && b < orderers && a/2 != b/2
+		}))
+		time.Sleep(time.Minute) // virtual
+
+		c := w.sequenceAt(member, 50_000)
+		c.send(1)
+		time.Sleep(20 * time.Second) // virtual
+		for range 8 {
+			c.send(10)
+		}
+		if c.refused > 0 {
+			t.Errorf("%d transactions are refused, and %d accepted", c.refused, c.accepted)
+		}
+		if reason := w.nodes[member].DegradedReason(); !strings.Contains(reason, "4 of 4 orderers are reachable, but have made no block") {
+			t.Errorf("the status is %q", reason)
+		}
+	})
+}

@@ -105,9 +105,7 @@ func (w *catchupWatch) cannotVoteYet() error {
 // updateStanding tells the driver and the pool what this node knows of the orderers.
 func (n *Node) updateStanding(ctx context.Context) error {
 	for ticks := time.Tick(ordererCheckInterval); await(ctx, ticks); {
-		isOutage := n.monitor.isOutage()
-		n.driver.SetOutage(isOutage)
-		n.pressure.isOutage.Store(isOutage)
+		n.pressure.isOutage.Store(n.driver.IsOutage())
 
 		isCurrent := n.hasCurrentRules()
 		n.isCurrent.Store(isCurrent)

@@ -16,15 +16,17 @@ const (
 
 // Patience decides how long submissions may wait for room in the throttle's window. The driver has their queue.
 type Patience struct {
-	interval    time.Duration // the least time between two blocks
-	waiting     int           // the length of the queue
-	queuedSince time.Time     // when the queue was last no sign of overload
+	interval     time.Duration // the least time between two blocks
+	waiting      int           // the length of the queue
+	queuedSince  time.Time     // when the queue was last no sign of overload
+	isNearOutage bool          // an outage is about to begin, which admits the whole queue
 }
 
 // SetWaiting records the length of the queue. The driver calls it whenever it has admitted all submissions that fit.
 func (p *Patience) SetWaiting(now time.Time, t *Throttle, submissions int) {
 	p.waiting = submissions
 	p.interval = t.blockInterval
+	p.isNearOutage = t.outageBeginsWithin(now, MaxAdmissionWait)
 
 	// In slow start, a queue only shows that the window has not grown yet.
 	if submissions < 2 || t.InSlowStart() {
@@ -34,6 +36,9 @@ func (p *Patience) SetWaiting(now time.Time, t *Throttle, submissions int) {
 
 // MaxWait returns how long a submission may wait at present.
 func (p *Patience) MaxWait(now time.Time) time.Duration {
+	if p.isNearOutage {
+		return MaxAdmissionWait + maxIntervalWait
+	}
 	if now.Sub(p.queuedSince) > OverloadAfter {
 		return OverloadWait
 	}

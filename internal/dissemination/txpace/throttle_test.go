@@ -89,8 +89,9 @@ func TestOneDelayLeavesRoomForALightLoad(t *testing.T) {
 func TestOutageWithoutABacklogExcusesNoFullLinks(t *testing.T) {
 	now := time.Unix(1000, 0)
 	throttle := NewThrottle(now)
-	throttle.SetOutage(now, true)
-	throttle.SetOutage(now, false)
+	throttle.IsOutage(now, 1)
+	now = now.Add(time.Minute)
+	throttle.OnBlock(now, Block{Time: now, CreatedAt: now})
 	throttle.Fits(now, 100_000, 0)
 
 	later := now.Add(time.Second)

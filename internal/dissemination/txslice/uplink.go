@@ -38,8 +38,13 @@ func (c *Core) SetQueued(now time.Time, bytes int) {
 
 // mayBeQueued reports whether a slice may still be in this peer's send queues, rather than lost by its relay.
 func (c *Core) mayBeQueued(now time.Time, slice *sentSlice) bool {
-	relay := c.byID[slice.relay]
-	isOnItsWay := relay != nil && relay.receives()
 	isAmongLast := c.sent.total-slice.offset < c.uplink.queued+transportBytes
-	return isOnItsWay && isAmongLast && now.Sub(c.uplink.fullAt) < drainTime
+	return c.reachesRelay(slice) && isAmongLast && c.uplinkIsFull(now)
+}
+
+func (c *Core) uplinkIsFull(now time.Time) bool { return now.Sub(c.uplink.fullAt) < drainTime }
+
+func (c *Core) reachesRelay(slice *sentSlice) bool {
+	relay := c.byID[slice.relay]
+	return relay != nil && relay.receives()
 }

@@ -57,15 +57,10 @@ func (d *Driver) CompareWithOrderers() {
 	}
 }
 
-// settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Later ones may
-// still be on their way, by gossip or towards the orderers. A new neighbour has missed that gossip: the result is then zero, so that the comparison considers
-// all transactions.
-func (ps *poolSync) settledBy(now time.Time, with wire.PeerID, isNew bool) time.Time {
-	if isNew {
-		return time.Time{}
-	}
-	ps.publisher.with(func(c *txroute.Core, _ time.Time) { now = now.Add(-c.SettleAge(now, with)) })
-	return now
+// settledBy returns txroute.Core.SettledBy.
+func (ps *poolSync) settledBy(now time.Time, with wire.PeerID, isNew bool) (by time.Time) {
+	ps.publisher.with(func(c *txroute.Core, _ time.Time) { by = c.SettledBy(now, with, isNew) })
+	return by
 }
 
 // sendInventory sends the hashes of the pool's oldest transactions.

@@ -92,10 +92,12 @@ func TestFlappingRouteDoesNotRepeatThePendingTxs(t *testing.T) {
 		down := message.ShortPeerID(p2p.PeerIDFromKey(sig.NewKey([32]byte{20}).Public()))
 		start, bytes := time.Now(), 0
 		for range 100 {
-			for _, m := range find[*message.Txs](d.receive("faulty", &message.Routes{List: []message.Route{{Orderer: down, Hops: 1}}}), "") {
-				bytes += sizeOf(m.Txs)
+			for _, routes := range [][]message.Route{{{Orderer: down, Hops: 1}}, nil} {
+				time.Sleep(10 * time.Millisecond) // virtual; a backlog first waits for the other orderers
+				for _, m := range find[*message.Txs](d.receive("faulty", &message.Routes{List: routes}), "") {
+					bytes += sizeOf(m.Txs)
+				}
 			}
-			d.receive("faulty", &message.Routes{})
 		}
 		if bytes == 0 || bytes > 3*sizeOf(list) {
 			t.Errorf("%d bytes are pending, and %d are sent within %v", sizeOf(list), bytes, time.Since(start))

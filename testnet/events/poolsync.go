@@ -13,12 +13,11 @@ import (
 
 // This file reconciles pools, by the rules of package txpace. A transaction's number stands for its salted hash.
 
-// inventory returns the hashes of the pool's oldest transactions. It omits those that may still be on their way to a neighbour, unless
-// that is new.
+// inventory returns the hashes of the pool's oldest transactions. It omits those that may still be on their way to a neighbour.
 func (t *txDriver) inventory(w *world, with *peer, isNew bool) (hashes []uint64) {
 	entries := t.peer.pool.entries
-	if !isNew {
-		entries = t.peer.pool.arrivedBy(w.now - int64(t.router.SettleAge(w.time(), with.id)))
+	if by := t.router.SettledBy(w.time(), with.id, isNew); !by.IsZero() {
+		entries = t.peer.pool.arrivedBy(w.now - int64(w.time().Sub(by)))
 	}
 	for _, e := range entries[:min(len(entries), message.MaxHashes)] {
 		hashes = append(hashes, uint64(e.number))

@@ -222,10 +222,10 @@ func TestOverloadCausesNoGossip(t *testing.T) {
 		for ; n.queueing < 3*time.Second; n.queueing += 30 * ms {
 			n.load("a", 100*ms)
 		}
-		if got := n.peers["A"].SettleAge(n.now, "b"); got < 4*time.Second {
+		if got := n.peers["A"].settleAge(n.now, "b"); got < 4*time.Second {
 			t.Errorf("reconciliation would spread what has waited for %v at the orderer", got)
 		}
-		if got := n.peers["b"].SettleAge(n.now, "A"); got != txs.SettleAge {
+		if got := n.peers["b"].settleAge(n.now, "A"); got != txs.SettleAge {
 			t.Errorf("an orderer learns only after %v of a transaction that it lacks", got)
 		}
 		n.wantCommitted(4 * time.Second)
@@ -383,7 +383,7 @@ func TestPendingTxsAreSentToReachableOrderers(t *testing.T) {
 			t.Errorf("%s: a peer that is behind sends a transaction that may be committed", name)
 		}
 		a.SetBehind(n.now, false)
-		if n.run(3 * delay); !n.peers["A"].pool[tx.ID()] || a.IsRouted(tx.ID()) != (name == "relayed") {
+		if n.run(3 * delay); !n.peers["A"].pool[tx.ID()] || !a.IsRouted(tx.ID()) {
 			t.Errorf("%s: the pools of %s have it, and its origin waits for its block: %v", name, n.holders(tx.ID()), a.IsRouted(tx.ID()))
 		}
 		a.SetBehind(n.now, true)

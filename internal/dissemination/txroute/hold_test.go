@@ -2,6 +2,7 @@ package txroute
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -83,5 +84,26 @@ func TestIdleDistantRelayDoesNotHideAFullUplink(t *testing.T) {
 
 	if sent := o.slicesSent(); len(sent) > 0 {
 		t.Errorf("%d slices have left through a full uplink", len(sent))
+	}
+}
+
+func TestFullUplinkGivesTheSliceOfASilentRelayToAnother(t *testing.T) {
+	o := newMeshOrigin("")
+	o.submit(50_000)
+	first := o.slicesSent()[0]
+	silent, number := first.To[0], first.Msg.(*message.Slice).Number
+	others := strings.NewReplacer(string(silent), "", "A", "").Replace(meshNeighbours)
+
+	o.fillQueues(string(silent), maxQueued)
+	o.SetKnownMembers(o.now, len(meshNeighbours)+1)
+	o.now = o.now.Add(time.Second)
+	o.SetKnownMembers(o.now, len(meshNeighbours)+1)
+
+	o.fillQueues(others, 5000)
+	for _, name := range others {
+		o.OnSliceMessage(o.now, wire.PeerID(name), &message.GetSlices{Numbers: []uint64{number}})
+	}
+	if sent := o.slicesSent(); len(sent) != 1 || !sent[0].Msg.(*message.Slice).Relay {
+		t.Errorf("the origin sends %d copies, want one that is relayed", len(sent))
 	}
 }

@@ -153,8 +153,8 @@ func TestHeldBatchTakesNoOtherWay(t *testing.T) {
 		o.Committed(o.now, "A", height+1, nil)
 		o.step()
 	}
-	if sent, age := o.Effects(), o.SettleAge(o.now, "A"); len(sent) > 0 || age < 5*time.Second {
-		t.Errorf("sends %v, and reconciles after %v", sent, age)
+	if sent := o.Effects(); len(sent) > 0 || o.listsTxs(false) {
+		t.Errorf("sends %v, and reconciles: %v", sent, o.listsTxs(false))
 	}
 
 	o.Committed(o.now, "A", 6, o.pending)
@@ -165,15 +165,15 @@ func TestHeldBatchTakesNoOtherWay(t *testing.T) {
 	}
 }
 
-func TestOrdererGetsWhatItHasMissedInAPause(t *testing.T) {
+func TestLeaderGetsWhatItHasMissedInAPause(t *testing.T) {
 	o := newMeshOrigin("")
-	o.OnSliceMessage(o.now, "B", &message.Relaying{Paused: true})
+	o.OnSliceMessage(o.now, "A", &message.Relaying{Paused: true})
 	o.submit(txs.BatchBytes)
-	o.OnSliceMessage(o.now, "B", &message.Relaying{})
+	o.OnSliceMessage(o.now, "A", &message.Relaying{})
 	o.submit(txs.BatchBytes)
 
-	if got := o.kindsTo("B"); got != "txs manifest" {
-		t.Errorf("the orderer gets %q", got)
+	if got := o.kindsTo("A"); got != "manifest manifest" {
+		t.Errorf("the leader gets %q", got)
 	}
 }
 

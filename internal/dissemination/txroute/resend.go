@@ -1,32 +1,36 @@
 package txroute
 
 import (
-	"slices"
 	"time"
 
 	"grapevine/block"
 	"grapevine/dissemination/deadline"
-	"grapevine/internal/dissemination/txorder"
 )
 
-// resend sends all pending transactions of this peer's clients to the orderers that have become reachable, or whose next
-// hop has left: after a start of this peer, after a restart of an orderer, or after a partition.
+// resend sends the pending transactions of this peer's clients again when the leader or most orderers may lack them: after a start of
+// this peer, after a restart of the leader, after a partition, or when a next hop has left. A few followers get them by reconciliation.
 func (c *Core) resend(now time.Time) {
 	to := c.unserved(now)
 
-	// Pending scans the whole pool, and a neighbour can make its route flap.
+	// Pending scans the whole pool, and a neighbour can make its route flap. A backlog that waits has all of them, and none has left.
+	isDue := to.has(c.table.leader) || (to != 0 && c.table.mostAreUnserved())
+	isWaiting := !c.backlog.waitUntil.IsZero()
 	var pending []*block.Tx
-	if to != 0 && !c.isIdle {
+	if isDue && !isWaiting && !c.isIdle {
 		pending = c.cfg.Pending()
 		c.isIdle = len(pending) == 0
+	}
+	if len(pending) > 0 {
+		c.beginBacklog(now, pending)
 	}
 
 	if !c.isIdle && len(c.table.neighbours) > 0 { // with or without a route
 		c.scheduleRetry(now)
 	}
 	if to != 0 {
-		c.serve(now, to, pending)
+		c.markServed(now, to)
 	}
+	c.feedBacklog(now)
 }
 
 // unserved returns the orderers for which resend is due, and schedules it for those that have to wait.
@@ -50,31 +54,40 @@ func (c *Core) unserved(now time.Time) (due ordererSet) {
 	return due
 }
 
-// serve sends the pending transactions to some orderers. Routes are claims, so each gets them at most once in a time-out.
-func (c *Core) serve(now time.Time, to ordererSet, pending []*block.Tx) {
+// markServed records that resend has dealt with some orderers. Routes are claims, so each causes that at most once in a time-out.
+func (c *Core) markServed(now time.Time, to ordererSet) {
+	leavesAt := now
+	if c.awaitsMesh(now) {
+		leavesAt = c.backlog.waitUntil
+	}
+
 	for i := range c.table.orderers {
 		d := &c.table.orderers[i]
 		if !to.has(i) {
 			continue
 		}
 		d.isServed = true
-		if len(pending) > 0 {
-			d.resendAt = c.flights.own.timeout.deadline(now)
+		if !c.isIdle {
+			d.resendAt = c.flights.own.timeout.deadline(leavesAt)
 		}
 	}
 
 	for _, f := range c.flights.byKey { // the origins of relayed transactions resend them too
 		f.to &^= to
 	}
+}
 
-	legs := c.table.split(to, c.fullMesh())
-	isRelayed := slices.ContainsFunc(legs, func(l leg) bool { return !c.table.isOrderer(l.hop.id) })
-	for _, t := range pending {
-		if isRelayed && !c.IsRouted(t.ID()) {
-			c.flights.add(&flight{Key: txorder.KeyOf(t), at: now, to: to, via: c.table.firstHop(to)})
+// mostAreUnserved reports whether most other orderers are unreachable, or have become reachable since the last resend.
+func (t *table) mostAreUnserved() bool {
+	others, unserved := 0, 0
+	for i, d := range t.orderers {
+		if t.self.has(i) {
+			continue
+		}
+		others++
+		if !d.isServed {
+			unserved++
 		}
 	}
-	for _, l := range legs {
-		c.sendLeg(l, pending)
-	}
+	return 2*unserved > others
 }

@@ -40,6 +40,16 @@ func (r *retries) watch(pending []*block.Tx, height uint64) {
 	}
 }
 
+// add watches more transactions.
+func (r *retries) add(list []*block.Tx) {
+	if r.watched == nil {
+		r.watched = make(map[block.ID]bool, len(list))
+	}
+	for _, t := range list {
+		r.watched[t.ID()] = true
+	}
+}
+
 func (r *retries) isCommitted(t *block.Tx) bool { return !r.watched[t.ID()] }
 
 // batch returns the oldest overdue transactions. More would not fit in any window.
@@ -58,6 +68,8 @@ func (c *Core) retry(now time.Time) {
 	r := &c.retries
 	chainHasGrown := c.height > r.watchedAt
 	r.watch(c.cfg.Pending(), c.height)
+	c.pruneBacklog()
+	c.feedBacklog(now)
 
 	// While no blocks come, nothing expires, and reconciliation suffices. Only a relay may then be the cause.
 	usesRelays := !c.fullMesh() && c.table.reachesLeader()
@@ -68,7 +80,7 @@ func (c *Core) retry(now time.Time) {
 		for _, n := range c.table.neighbours {
 			n.turn = 0
 		}
-	case chainHasGrown || usesRelays:
+	case (chainHasGrown || usesRelays) && !c.backlogIsUnderWay(now):
 		r.count++
 		r.backOff++
 		r.inTurn = nil
@@ -98,7 +110,7 @@ func (c *Core) continueRetry(now time.Time) {
 	c.scheduleRetry(now)
 
 	bytes := message.Size(&message.Txs{Txs: r.batch()})
-	if !c.table.isPaused() && c.direct.spend(now, bytes) {
+	if !c.table.isPaused() && !c.backlogIsUnderWay(now) && c.direct.spend(now, bytes) {
 		c.sendRetry(c.table.leaderSet()) // it has just shown that it takes them
 	}
 }

@@ -1,0 +1,186 @@
+package txroute
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/deadline"
+	"grapevine/dissemination/txs"
+)
+
+// After an outage, the pending transactions of this peer's clients leave again on the way of new ones. Commits clock them, as
+// they clock the admission of new ones, since neither the queues nor the other pools may have room for a whole pool.
+
+const (
+	// meshWait is how long a backlog waits for the other neighbours after the first orderer has become reachable.
+	meshWait = time.Second
+	// routedWindow and slicedWindow are how many bytes of a backlog may wait for their block: the throttle's initial windows.
+	routedWindow = 1 << 20
+	slicedWindow = 3 << 20
+)
+
+// backlog has the transactions that are being sent again. They share their bytes with the pool. Committed ones are removed lazily.
+type backlog struct {
+	waitUntil time.Time   // see meshWait; zero: it does not wait
+	unsent    []*block.Tx // in order of arrival
+	later     []*block.Tx // submitted meanwhile; they would only wait for their predecessors in other pools
+
+	window      []departure // those that have left in the last maxTimeout, oldest first
+	windowBytes int
+
+	// A neighbour can make the backlog begin again, so only the first departure of a transaction postpones its repair.
+	firstLeft  map[block.ID]time.Time
+	oldestLeft time.Time // the earliest of those times
+}
+
+type departure struct {
+	tx *block.Tx
+	at time.Time
+}
+
+// beginBacklog sends the pending transactions again, in place of those that have not left yet.
+func (c *Core) beginBacklog(now time.Time, pending []*block.Tx) {
+	b := &c.backlog
+	*b = backlog{firstLeft: b.firstLeft, oldestLeft: b.oldestLeft}
+	c.batcher = txs.Batcher{}
+	c.heldSince = time.Time{}
+
+	// A single batch costs too little to wait for a better way, or to postpone repairs.
+	if len(txs.FirstBatch(pending, txs.BatchBytes)) == len(pending) {
+		c.batcher.Add(pending...)
+		return
+	}
+
+	b.unsent = c.queueUrgent(pending)
+	if len(b.unsent) > 0 {
+		b.waitUntil = now.Add(meshWait)
+	}
+}
+
+// queueUrgent passes the changes of the rules and the markers to the batcher, since they may be what ends the outage. It returns
+// the other transactions, which it watches for their commit.
+func (c *Core) queueUrgent(list []*block.Tx) (payloads []*block.Tx) {
+	for _, t := range list {
+		if t.Kind == block.KindPayload {
+			payloads = append(payloads, t)
+		} else {
+			c.batcher.Add(t)
+		}
+	}
+	c.retries.add(payloads)
+	return payloads
+}
+
+// awaitsMesh reports whether the backlog waits for more neighbours, so that it needs no copy for each orderer. A peer that was cut
+// off has forgotten the members, and cannot tell whether they are enough for slices.
+func (c *Core) awaitsMesh(now time.Time) bool {
+	if !now.Before(c.backlog.waitUntil) || !c.fullMesh() || len(c.table.orderers) == 1 {
+		return false
+	}
+	isMissing := func(d destination) bool { return d.id != c.cfg.Self && c.table.byID[d.id] == nil }
+	return !c.canSlice() || slices.ContainsFunc(c.table.orderers, isMissing)
+}
+
+// backlogHasRoom reports whether both the batcher and the window take more of the backlog.
+func (c *Core) backlogHasRoom() bool {
+	limit := routedWindow
+	if c.canSlice() {
+		limit = slicedWindow
+	}
+	return c.batcher.Bytes() < txs.BatchBytes && c.backlog.windowBytes < limit
+}
+
+// feedBacklog passes as much of the backlog to the batcher as may leave next.
+func (c *Core) feedBacklog(now time.Time) {
+	b := &c.backlog
+	if len(b.unsent) == 0 || c.awaitsMesh(now) {
+		return
+	}
+	b.waitUntil = time.Time{}
+
+	// Those that are overdue are left to the repairs, and must not hold back the rest for ever.
+	for len(b.window) > 0 && now.Sub(b.window[0].at) >= maxTimeout {
+		b.windowBytes -= b.window[0].tx.Size()
+		b.window = b.window[1:]
+	}
+
+	for len(b.unsent) > 0 && c.backlogHasRoom() {
+		t := b.unsent[0]
+		b.unsent[0] = nil
+		b.unsent = b.unsent[1:]
+		if c.release(now, t) {
+			b.window = append(b.window, departure{t, now})
+			b.windowBytes += t.Size()
+		}
+	}
+
+	if len(b.unsent) == 0 {
+		for _, t := range b.later { // the throttle has limited these
+			c.release(now, t)
+		}
+		*b = backlog{firstLeft: b.firstLeft, oldestLeft: b.oldestLeft}
+	}
+}
+
+// release passes a transaction of the backlog to the batcher, and reports whether it was still pending.
+func (c *Core) release(now time.Time, t *block.Tx) bool {
+	if c.retries.isCommitted(t) {
+		return false
+	}
+	c.batcher.Add(t)
+
+	b := &c.backlog
+	if len(b.firstLeft) == 0 {
+		b.firstLeft = map[block.ID]time.Time{}
+		b.oldestLeft = now
+	}
+	if !b.hasLeft(t) {
+		b.firstLeft[t.ID()] = now
+	}
+	return true
+}
+
+func (b *backlog) hasLeft(t *block.Tx) bool {
+	_, ok := b.firstLeft[t.ID()]
+	return ok
+}
+
+// pruneBacklog forgets the transactions that have left both this peer and its pool.
+func (c *Core) pruneBacklog() {
+	b := &c.backlog
+	b.window = slices.DeleteFunc(b.window, func(d departure) bool { return c.retries.isCommitted(d.tx) })
+	b.windowBytes = 0
+	for _, d := range b.window {
+		b.windowBytes += d.tx.Size()
+	}
+
+	maps.DeleteFunc(b.firstLeft, func(id block.ID, _ time.Time) bool { return !c.retries.watched[id] })
+	b.oldestLeft = time.Time{}
+	for _, at := range b.firstLeft {
+		b.oldestLeft = deadline.Earliest(b.oldestLeft, at)
+	}
+	if len(b.firstLeft) == 0 {
+		b.firstLeft = nil // a map never shrinks
+	}
+}
+
+// backlogDeadline returns when feedBacklog is due without any other event; zero means never.
+func (c *Core) backlogDeadline() time.Time {
+	b := &c.backlog
+	if len(b.window) > 0 {
+		return b.window[0].at.Add(maxTimeout)
+	}
+	return b.waitUntil
+}
+
+// backlogIsUnderWay reports whether a repair would only send a backlog a second time. That ends while any of its transactions has
+// no block maxTimeout after it first left.
+func (c *Core) backlogIsUnderWay(now time.Time) bool {
+	b := &c.backlog
+	if len(b.firstLeft) > 0 {
+		return now.Sub(b.oldestLeft) < maxTimeout
+	}
+	return len(b.unsent) > 0
+}

@@ -39,6 +39,8 @@ type submission struct {
 	wait    *bool
 	timeout *time.Duration
 	out     *cli.Output
+
+	resumes bool // the lines after one that was given up are still submitted
 }
 
 func txSubmitCommand() *cobra.Command {
@@ -68,8 +70,9 @@ next node if one fails, is busy or does not get them committed.
 
 If the node is busy or its pool is full, the command waits and retries. If the node takes
 nothing for --timeout, the command sends no later line, names the line at which to continue,
-and exits with 5. Otherwise it exits when the node has accepted or refused every
-transaction; with --wait, when every transaction is in a block.
+and exits with 5. Only an open pipe with --rejects goes on: the lines that it gives up count
+as refused, and later ones overtake them. Otherwise the command exits when the node has
+accepted or refused every transaction; with --wait, when every transaction is in a block.
 
 It lists refused and expired transactions with their line numbers, and the exit code is
 then 5. With --rejects it writes these lines to a file, from which they can be submitted
@@ -120,9 +123,10 @@ func (s submission) checkArgs(cmd *cobra.Command, args []string) error {
 type submitResult struct {
 	Accepted   int               `json:"accepted"`
 	Duplicate  int               `json:"duplicate"`
-	Refused    int               `json:"refused"`
+	Refused    int               `json:"refused"`              // includes the lines that are unsent because the nodes were busy
 	Expired    int               `json:"expired"`              // accepted transactions that have expired; known only with --wait
 	Unanswered int               `json:"unanswered,omitempty"` // sent transactions that the node may or may not have accepted
+	Unsent     int               `json:"unsent,omitempty"`     // lines that were read, and have no entry in Txs
 	Txs        []submittedTx     `json:"txs,omitzero"`
 	Note       string            `json:"note,omitempty"` // the reason if the network orders no transactions at present
 	signed     []failover.Signed // for each in Txs; empty if neither --wait nor a missing answer needs it
@@ -175,6 +179,9 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 	if err := s.rejects.Open(); err != nil {
 		return err
 	}
+
+	// An open pipe cannot be continued at a line, and the file of rejects keeps what a busy spell leaves out.
+	s.resumes = in.isOpen() && s.rejects.Path != ""
 
 	tally := &submitTally{out: s.out, cmd: cmd, waits: *s.wait, streams: in.isOpen()}
 	if tally.streams {
@@ -272,8 +279,9 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 	if *s.wait && len(lines) <= submitBatch {
 		wait = max(0, min(submitWait, *s.timeout))
 	}
-	for batch := range slices.Chunk(lines, submitBatch) {
+	for len(res.Txs) < len(lines) {
 		rest := lines[len(res.Txs):]
+		batch := rest[:min(len(rest), submitBatch)]
 		status, err := peers.Status(ctx) // for each batch, since the expiry depends on the current height
 		if err != nil {
 			return res, res.incomplete(lines, err)
@@ -309,7 +317,7 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 		if err != nil {
 			return res, res.incomplete(lines, err)
 		}
-		if slices.ContainsFunc(verdicts, isGivenUp) {
+		if !s.resumes && slices.ContainsFunc(verdicts, isGivenUp) {
 			res.gaveUp = s.giveUp(rest[resumeIndex(verdicts):])
 			return res, nil
 		}

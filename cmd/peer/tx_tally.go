@@ -56,6 +56,9 @@ func (t *submitTally) add(res *submitResult, lines []traffic.Line) error {
 	t.total.Accepted += res.Accepted
 	t.total.Duplicate += res.Duplicate
 	t.total.Refused += res.Refused
+	if res.gaveUp != "" {
+		t.total.Refused += len(t.unsent)
+	}
 	t.total.Expired += res.Expired
 	t.total.Unanswered += res.Unanswered
 	t.total.Note = res.Note
@@ -70,6 +73,7 @@ func (t *submitTally) add(res *submitResult, lines []traffic.Line) error {
 // ended the submission early, or nil, and rest has the lines after that.
 func (t *submitTally) finish(rejects *submit.Rejects, rest []traffic.Line, cause error) error {
 	t.unsent = slices.Concat(t.unsent, rest)
+	t.total.Unsent = len(t.unsent)
 	err := rejects.Write(slices.Concat(t.rejected, t.unsent), t.doubts)
 	err = errors.Join(cause, err, t.printTxs(), t.printTotal())
 
@@ -142,6 +146,9 @@ func (t *submitTally) printTotal() error {
 	}
 	if t.total.Unanswered > 0 {
 		fmt.Fprintf(w, ", %d unanswered", t.total.Unanswered)
+	}
+	if t.total.Unsent > 0 {
+		fmt.Fprintf(w, "; %d not sent", t.total.Unsent)
 	}
 	fmt.Fprintln(w)
 	printNote(w, t.total.Note)

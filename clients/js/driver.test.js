@@ -37,6 +37,35 @@ function reusing(buffer, call) {
   return receipt;
 }
 
+/** Encodes objects, and appends a suffix to all payloads. */
+class Subclass extends grapevine.Client {
+  suffix = " signed";
+
+  /** @param {any} value @param {{signal?: AbortSignal, isDefault?: boolean}} options @returns {Promise<any>} */
+  async sign(value, options = { isDefault: true }) {
+    if (!options.isDefault) throw new Error("sign has got options that the program has not given");
+    const tx = await super.sign(`${value.text ?? value}${this.suffix}`); // only a Buffer gives its bytes as text
+    return tx.buffer; // commit takes that too
+  }
+}
+
+/** Submits a payload in some form, and then changes all that sign reads. @param {Subclass} client @param {string} kind @param {string} payload */
+async function submitAs(client, kind, payload) {
+  if (kind === "list") return (await client.submitAll([payload]))[0];
+
+  const blocker = new AbortController();
+  if (kind.endsWith("behind a full window")) client.commit(new Uint8Array(16 << 20), { signal: blocker.signal }).catch(() => {});
+
+  const values = { text: payload, buffer: Buffer.from(payload), object: { text: payload } };
+  const receipt = client.submit(/** @type {Json} */ (values)[kind.split(" ")[0]]);
+  values.buffer.fill(0);
+  values.object.text = "changed";
+  client.suffix = " signed later";
+
+  blocker.abort();
+  return receipt;
+}
+
 const text = (/** @type {Uint8Array | undefined} */ bytes) => new TextDecoder().decode(bytes);
 const base64 = (/** @type {Uint8Array} */ bytes) => Buffer.from(bytes).toString("base64");
 const read = (/** @type {string} */ path) => readFileSync(path, "utf8");
@@ -45,12 +74,13 @@ const receiptOf = (/** @type {Receipt} */ r) => ({ id: r.id, height: r.height, v
 
 /** @type {Record<string, (request: Json, client: Client, options: {signal?: AbortSignal}) => Promise<Json | void>>} */
 const calls = {
-  async new({ client, peers, slack, options: { key, ca, patience, ...others } }) {
+  async new({ client, peers, slack, subclass, options: { key, ca, patience, ...others } }) {
     for (const address of peers) slacks.set(address, 1000 * slack);
     controllers.set(client, new AbortController());
     setMaxListeners(0, controllers.get(client).signal);
     const cas = typeof ca === "object" ? Object.fromEntries(Object.entries(ca).map(([address, path]) => [address, read(path)])) : ca && read(ca);
-    clients.set(client, new grapevine.Client(peers, { ...others, key: await grapevine.importKey(read(key)), ca: cas, patience: patience && 1000 * patience }));
+    const Class = subclass ? Subclass : grapevine.Client;
+    clients.set(client, new Class(peers, { ...others, key: await grapevine.importKey(read(key)), ca: cas, patience: patience && 1000 * patience }));
   },
   cancel: async ({ client }) => controllers.get(client).abort(new grapevine.Expired("the transaction has expired")),
   skip: async ({ seconds }) => void (skipped += 1000 * seconds),
@@ -68,6 +98,7 @@ const calls = {
   sign: async ({ payload }, client, options) => ({ tx: base64(await client.sign(payload, options)) }),
   submit: async ({ payload }, client, options) => receiptOf(await reusing(Buffer.from(payload), (bytes) => client.submit(bytes, options))),
   commit: async ({ tx }, client, options) => receiptOf(await reusing(Buffer.from(tx, "base64"), (bytes) => client.commit(bytes, options))),
+  "submit-as": async ({ kind, payload }, client) => receiptOf(await submitAs(/** @type {Subclass} */ (client), kind, payload)),
   async "submit-all"({ payloads }, client, options) {
     const outcomes = await client.submitAll(payloads, options).catch((error) => error.outcomes ?? Promise.reject(error));
     return { each: outcomes.map((o) => (o instanceof Error ? failureOf(o) : { outcome: "ok", ...receiptOf(o) })) };

@@ -100,20 +100,38 @@ export class Client {
     }));
   }
 
-  /** @param {Bytes} payload @param {Abortable} [options] */
-  async submit(payload, options = {}) {
-    const bytes = bytesOf(payload);
-    const copy = typeof payload === "string" ? payload : bytes;
-    return this.#inWindow([txOverhead + bytes.length], options.signal, async (slot) => {
-      const tx = await this.sign(copy, options); // only now, so that the wait costs no lifetime
-      const signature = signatureOf(tx);
-      this.#slots.set(signature, slot);
-      try {
-        return await this.commit(tx, options);
-      } finally {
-        this.#slots.delete(signature);
-      }
-    });
+  /**
+   * A subclass may override sign, so that gets the arguments as they are, and before the caller can change them. Only bytes wait for room
+   * in the window first, as a copy, so that the wait costs no lifetime.
+   * @param {Bytes} payload @param {Abortable} [options]
+   */
+  async submit(payload, options) {
+    const isBytes = typeof payload === "string" || payload instanceof Uint8Array;
+    if (!isBytes) return this.commit(await this.sign(payload, options), options);
+
+    const slot = new Slot([txOverhead + sizeOf(payload)]);
+    const entry = this.#enter(slot, options?.signal);
+    if (!slot.hasRoom) {
+      payload = copyOf(payload);
+      await entry;
+    }
+
+    try {
+      return await this.#handToCommit(await this.sign(payload, options), slot, options);
+    } finally {
+      this.#peers.window.leave(slot);
+    }
+  }
+
+  /** @param {Uint8Array} tx @param {Slot} slot @param {Abortable} [options] */
+  async #handToCommit(tx, slot, options) {
+    const signature = signatureOf(new Uint8Array(tx)); // as commit reads it
+    this.#slots.set(signature, slot);
+    try {
+      return await this.commit(tx, options);
+    } finally {
+      this.#slots.delete(signature);
+    }
   }
 
   /** @param {Uint8Array} signed @param {Abortable} [options] */
@@ -130,12 +148,17 @@ export class Client {
    */
   async #inWindow(sizes, signal, call) {
     const slot = new Slot(sizes);
-    await this.#peers.window.enter(slot, signal).catch((error) => Promise.reject(own(error, signal)));
+    await this.#enter(slot, signal);
     try {
       return await call(slot);
     } finally {
       this.#peers.window.leave(slot);
     }
+  }
+
+  /** Waits for room in the window. A slot that need not wait has it when this method returns. @param {Slot} slot @param {AbortSignal} [signal] */
+  #enter(slot, signal) {
+    return this.#peers.window.enter(slot, signal).catch((error) => Promise.reject(own(error, signal)));
   }
 
   /** @param {Uint8Array<ArrayBuffer>} tx @param {Slot} slot @param {AbortSignal} [signal] */
@@ -378,6 +401,16 @@ function bytesOf(bytes) {
   if (typeof bytes === "string") return new TextEncoder().encode(bytes);
   if (bytes instanceof Uint8Array) return new Uint8Array(bytes);
   throw new TypeError("want a string or a Uint8Array: encode an object with JSON.stringify");
+}
+
+/** Returns a copy of the same class, such as Buffer, whose own method slice would not copy. @param {Bytes} bytes @returns {Bytes} */
+function copyOf(bytes) {
+  return typeof bytes === "string" ? bytes : Uint8Array.prototype.slice.call(bytes);
+}
+
+/** @param {Bytes} bytes */
+function sizeOf(bytes) {
+  return (typeof bytes === "string" ? bytesOf(bytes) : bytes).length;
 }
 
 /** @param {Uint8Array[]} parts */

@@ -64,6 +64,30 @@ def submit_all(client: grapevine.Client, payloads: list[str], timeout: float | N
     return {"each": [failure_of(o) if isinstance(o, Exception) else {"outcome": "ok", **receipt_of(o)} for o in outcomes]}
 
 
+class Subclass(grapevine.Client):
+    """Encodes dictionaries, and appends a suffix to all payloads."""
+
+    def sign(self, payload: Any, *, timeout: float | None = None) -> Any:
+        if isinstance(payload, dict):
+            payload = payload["text"]
+        elif isinstance(payload, bytearray):
+            payload = payload.decode()
+        tx = super().sign(payload.encode(errors="ignore") + b" signed", timeout=timeout)
+        return bytearray(tx)  # commit takes that too
+
+
+def submit_as(client: grapevine.Client, kind: str, payload: str) -> Json:
+    if kind == "list":
+        return receipt_of(client.submit_all([payload])[0])
+    values: Json = {
+        "text": payload,
+        "text that is no UTF-8": payload + "\udc80",
+        "buffer": bytearray(payload.encode()),
+        "object": {"text": payload},
+    }
+    return receipt_of(client.submit(values[kind]))
+
+
 def skip(seconds: float) -> None:
     clock = time.monotonic
     time.monotonic = lambda: clock() + seconds
@@ -119,7 +143,8 @@ def call(r: Json) -> Json:
         case "new":
             options = r["options"]
             key, ca_file = grapevine.load_key(options.pop("key")), options.pop("ca", None)
-            clients[name] = grapevine.Client(r["peers"], key=key, ca_file=ca_file, **options)
+            client_class = Subclass if r["subclass"] else grapevine.Client
+            clients[name] = client_class(r["peers"], key=key, ca_file=ca_file, **options)
             for peer in clients[name]._peers.all:
                 add_slack(peer, r["slack"])
         case "height":
@@ -130,6 +155,8 @@ def call(r: Json) -> Json:
             return {"tx": base64.b64encode(clients[name].sign(payload, timeout=timeout)).decode()}
         case "submit":
             return receipt_of(clients[name].submit(payload, timeout=timeout))
+        case "submit-as":
+            return submit_as(clients[name], r["kind"], r["payload"])
         case "commit":
             return receipt_of(clients[name].commit(base64.b64decode(r["tx"]), timeout=timeout))
         case "skip":

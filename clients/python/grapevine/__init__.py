@@ -283,15 +283,16 @@ class Client:
 
     def submit(self, payload: bytes | str, *, timeout: float | None = None) -> Receipt:
         """Signs a payload and commits it. Text is encoded as UTF-8. Concurrent calls share requests, and have no order."""
-        size = _TX_OVERHEAD + len(_encoded(payload))
+        size = _TX_OVERHEAD + _size_of(payload)
         deadline = _deadline(timeout)
         with self._slot([size], deadline) as slot:  # first, so that the wait costs no lifetime
             tx = self.sign(payload, timeout=_timeout(deadline))
+            key = bytes(tx) if isinstance(tx, (bytes, bytearray, memoryview)) else b""  # as commit reads it; a subclass may return more
             try:
-                self._slots[tx] = slot
+                self._slots[key] = slot
                 return self.commit(tx, timeout=_timeout(deadline))
             finally:
-                self._slots.pop(tx, None)
+                self._slots.pop(key, None)
 
     def commit(self, tx: bytes, *, timeout: float | None = None) -> Receipt:
         """Submits a signed transaction, and waits until it is committed and executed, or has expired.
@@ -683,6 +684,14 @@ def _encoded(value: bytes | str) -> bytes:
         return bytes(memoryview(value))
     except TypeError:
         raise TypeError(f"cannot send {value!r:.40}: want bytes or str") from None
+
+
+def _size_of(payload: bytes | str) -> int:
+    """Returns 0 for a payload that only the method sign of a subclass can encode."""
+    try:
+        return len(_encoded(payload))
+    except (TypeError, ValueError):
+        return 0
 
 
 def _bytes_of(value: object) -> bytes:

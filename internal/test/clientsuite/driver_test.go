@@ -43,6 +43,10 @@ type request struct {
 	// Seconds is by how much skip advances the clock of all clients in JavaScript or Python. For fork, which submits in a child
 	// of Python, it is the child's time limit.
 	Seconds float64 `json:"seconds"`
+	// Subclass makes new create a client that overrides sign, in JavaScript or Python.
+	Subclass bool `json:"subclass"`
+	// Kind is the form in which submit-as gives Payload to such a client.
+	Kind string `json:"kind"`
 	// Payloads are for submit-all.
 	Payloads []string `json:"payloads"`
 	// Checkpoint is for read, which reads a stream with the filter in Options to its end. Calls of read must not overlap.

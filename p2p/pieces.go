@@ -108,21 +108,41 @@ func (p *lanePieces) overdue() []fec.Out[[]byte] {
 	return p.sender.Tick(time.Now())
 }
 
-// pieceGap is the pause between the pieces of a message. quic-go puts all waiting datagrams into one packet, whose loss would take
-// the parity too. Pieces still meet behind a full congestion window, but to wait for room there delays more than it saves.
-const pieceGap = 200 * time.Microsecond
+const (
+	// pieceGap is how long a piece waits for the one before it to leave. Pieces still meet behind a full congestion window, but to wait
+	// for room there delays more than it saves.
+	pieceGap = 200 * time.Microsecond
+	// firstPause begins that wait. It is over by the time QUIC's goroutine has packed the piece, so the process does not fall idle, which
+	// on Linux would round the pause up to a millisecond. A yield would instead wait behind all goroutines of a busy process.
+	firstPause = 2 * time.Microsecond
+)
 
-// sendPieces sends the pieces of a message, each in a packet of its own.
+// sendPieces sends the pieces of a message, each in a packet of its own. quic-go puts all waiting datagrams into one packet if they fit,
+// and its loss would take the parity too.
 func (l *link) sendPieces(lane wire.Lane, pieces [][]byte) error {
 	for i, piece := range pieces {
-		if i > 0 {
-			time.Sleep(pieceGap)
-		}
+		before := l.datagrams.ConnectionStats().BytesSent
 		if err := l.sendDatagram(lane, piece); err != nil {
 			return err
 		}
+
+		isLast := i == len(pieces)-1
+		if !isLast && fec.CanSharePacket(len(piece)) {
+			l.awaitBytesSent(before + uint64(len(piece)))
+		}
 	}
 	return nil
+}
+
+// awaitBytesSent waits until the connection has sent so many bytes in all, or for pieceGap. quic-go has no event for that.
+func (l *link) awaitBytesSent(total uint64) {
+	deadline := time.Now().Add(pieceGap)
+	for pause := firstPause; time.Now().Before(deadline); pause *= 2 {
+		if l.datagrams.ConnectionStats().BytesSent >= total {
+			return
+		}
+		time.Sleep(min(pause, time.Until(deadline)))
+	}
 }
 
 // sendDatagram sends a datagram of a lane. It blocks while the connection has a backlog of them.

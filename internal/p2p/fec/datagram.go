@@ -21,6 +21,9 @@ const (
 // PieceSize returns the size of each datagram of a message.
 func PieceSize(number uint64, s Shape) int { return AckSize(number) + 1 + s.pieceSize() }
 
+// CanSharePacket reports whether two datagrams of a size may fit into one packet.
+func CanSharePacket(size int) bool { return 2*size <= packetBytes }
+
 // AckSize returns the size of an acknowledgement.
 func AckSize(count uint64) int { return 1 + max(1, (bits.Len64(count)+6)/7) }
 

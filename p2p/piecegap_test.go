@@ -48,6 +48,7 @@ func TestPiecesLeaveInTheirOwnPacketsWithoutAGap(t *testing.T) {
 					sent.Store(0)
 
 					gaps += gapsForPieces(t, l, number, shape)
+					time.Sleep(10 * time.Millisecond) // QUIC paces a burst of large packets
 					synctest.Wait()
 					if sent.Load() < int64(shape.Pieces()) {
 						t.Fatalf("the %d pieces of message %d have left in %d packets", shape.Pieces(), number, sent.Load())

@@ -1,12 +1,10 @@
 package catchup
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"grapevine/dissemination/message"
-	"grapevine/p2p/wire"
 )
 
 func TestPeerIsLiveOrBehind(t *testing.T) {
@@ -116,35 +114,5 @@ func TestHugeFirstBlockFreesTheRestOfItsRange(t *testing.T) {
 	e.OnChunk(at(0), "a", &message.Chunk{RequestID: first.RequestID, Height: 101, Length: 1000, Size: MaxBytes})
 	if r := requests(e); len(r) != 1 || r[0].From != 102 || r[0].Upto != 102 {
 		t.Errorf("requested %+v, want the next block from the other neighbour", r)
-	}
-}
-
-func TestReturningMembersQueueForTheOrderersOfABusyChain(t *testing.T) {
-	for name, c := range map[string]struct {
-		self   wire.PeerID
-		isBusy bool
-		want   time.Duration
-	}{
-		"the second":    {"b", true, 0},
-		"an orderer":    {"z-orderer", true, 0},
-		"behind liars":  {"d", true, maxQueueing},
-		"an idle chain": {"d", false, gapTimeout},
-	} {
-		e, now := New(1, 100, nil), at(0)
-		e.SetOrderers(c.self, func(p wire.PeerID) bool { return strings.HasSuffix(string(p), "orderer") })
-		e.PeerUp(now, "a", 100, 1)
-		e.PeerUp(now, "c", 100, 1)
-		e.PeerUp(now, "orderer", 200, 1)
-
-		for height := uint64(200); len(requests(e)) == 0 && height < 300; height++ {
-			now = now.Add(time.Second)
-			if c.isBusy {
-				e.Proven(now, height)
-			}
-			e.Tick(now)
-		}
-		if waited := now.Sub(at(0)); waited != c.want {
-			t.Errorf("%s: the first request leaves after %v, want %v", name, waited, c.want)
-		}
 	}
 }

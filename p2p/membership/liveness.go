@@ -131,6 +131,9 @@ func (c *Core) DialFailed(now time.Time, k block.PublicKey) {
 	if m == nil || m.linked || c.left || m.unreachable() || !c.selection.wanted[k] {
 		return
 	}
+	if c.selection.awaitsBeat(now, m) { // a bootstrap peer is dialled meanwhile, and other members may reach it
+		return
+	}
 	m.failedDials++
 	if m.unreachable() {
 		if !m.verified {

@@ -93,6 +93,30 @@ func TestMembersKeepDiallingAMissingOrderer(t *testing.T) {
 	}
 }
 
+// Heartbeats through other members verify a bootstrap peer that this peer cannot reach. Its tombstone would refuse it for ten minutes.
+func TestUnreachableBootstrapPeerHasTimeForAHeartbeat(t *testing.T) {
+	neighbour, bootstrap := simKey(1), Contact{simKey(2), []string{addrOf(2)}}
+	cfg := Config{Self: simKey(3), Sign: noSign, Incarnation: 1, Permissioned: true, Bootstrap: []Contact{bootstrap}}
+	c := New(start, cfg, [32]byte{})
+	c.PeerUp(start, neighbour, addrOf(1))
+	record := &Record{Owner: bootstrap.Key, Incarnation: 1, Version: 1, Info: Info{Addrs: bootstrap.Addrs}}
+	c.Receive(start, neighbour, &Delta{Records: []*Record{record}})
+
+	survivesDials := func(now time.Time) bool {
+		for range maxFailedDials {
+			c.selectNeighbours(now)
+			c.DialFailed(now, bootstrap.Key)
+		}
+		return c.view.get(bootstrap.Key) != nil
+	}
+	if !survivesDials(start) {
+		t.Error("it is evicted before a heartbeat could arrive")
+	}
+	if survivesDials(start.Add(time.Minute)) {
+		t.Error("it stays after a minute without a heartbeat")
+	}
+}
+
 // After a long absence, the driver would wait for up to half a minute.
 func TestReturnOfAnOrdererRenewsItsConnect(t *testing.T) {
 	c := memberAmong(5)

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
-	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
 
@@ -327,103 +325,6 @@ func (m membershipMessage) deliver(w *world, from, to *peer) {
 			s.beats = c
 		}
 	}
-}
-
-const (
-	// convergencePoll is how often the world checks whether membership has converged. The cores
-	// themselves judge liveness once a second.
-	convergencePoll = time.Second
-	// settlingTime is how long after a start or the end of a partition a false death is excused:
-	// a peer may still act on suspicions from the time before.
-	settlingTime = 10 * time.Second
-)
-
-// watchConvergence starts to measure how long the live membership takes to converge after a change.
-// It does nothing in a static topology.
-func (w *world) watchConvergence() {
-	if _, ok := w.topology.(*liveMembership); ok && !w.converging {
-		w.converging, w.changed = true, w.now
-		w.after(convergencePoll, handlerFunc((*world).checkConvergence))
-	}
-}
-
-// checkConvergence records the time since the change if membership has converged; otherwise it
-// checks again later.
-func (w *world) checkConvergence() {
-	if w.converged() {
-		w.converging = false
-		w.out.Noticed = max(w.out.Noticed, time.Duration(w.now-w.changed))
-		return
-	}
-	w.after(convergencePoll, handlerFunc((*world).checkConvergence))
-}
-
-// converged says whether each running, honest peer knows which peers run. It ignores peers in other
-// partitions.
-func (w *world) converged() bool {
-	for _, p := range w.peers {
-		if !p.alive || w.hostile(p) {
-			continue
-		}
-		if p.member.Size() > len(w.peers) { // the peer believes in invented members
-			return false
-		}
-		for _, q := range w.peers {
-			if q == p || q.member == nil || w.hostile(q) { // q never started, or may lie about itself
-				continue
-			}
-			state, known := p.member.State(q.key)
-			believedAlive := known && state != membership.Dead && state != membership.Left
-			if believedAlive != q.alive && p.partition == q.partition {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// reportFalseDeaths records each peer that p has just declared dead although it runs and was reachable for
-// at least settlingTime.
-func (w *world) reportFalseDeaths(p *peer) {
-	now := w.time()
-	for _, q := range w.peers {
-		if !w.reachable(p, q) || w.hostile(p) || w.hostile(q) || w.now-max(p.since, q.since) < int64(settlingTime) {
-			continue
-		}
-		if s, _ := p.member.State(q.key); s != membership.Dead {
-			continue
-		}
-		a, _ := p.member.Diagnose(now, q.key)
-		if last := len(a.History) - 1; last >= 0 && a.History[last].At.Equal(now) {
-			w.out.Drops = append(w.out.Drops, outcome.Drop{Peer: p.number, Dropped: q.number, At: w.elapsed(), Why: "declared it dead"})
-		}
-	}
-}
-
-// estimated returns the largest relative error among the peers' estimates of the network's size; nil: a
-// peer has no estimate.
-func (w *world) estimated() *float64 {
-	worst := 0.0
-	for _, p := range w.peers {
-		if !p.alive || w.hostile(p) {
-			continue
-		}
-		if p.member == nil {
-			return nil
-		}
-		got, ok := p.member.Estimate()
-		if !ok {
-			return nil
-		}
-		reachable := 0
-		for _, q := range w.peers {
-			if w.reachable(p, q) {
-				reachable++
-			}
-		}
-		worst = max(worst, math.Abs(got.Members/float64(reachable)-1))
-	}
-	return &worst
 }
 
 // slander is the state of a peer that lies about the membership. The peer runs the honest protocol. In

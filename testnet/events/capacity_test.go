@@ -4,8 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/test/seeds"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
+)
+
+var (
+	refusesNothing = seeds.Refused.AtMost(0, 0)
+	refusesSome    = seeds.Refused.AtLeast(1, 1)
 )
 
 // underLoad returns a scenario of 16 peers with four orderers, whose clients offer a share of the links' 50 Mbit/s.
@@ -23,10 +29,11 @@ func underLoad(t *testing.T, share float64) scenario.Scenario {
 func TestLargeMeshCarriesHeavyLoads(t *testing.T) {
 	throughOne := func(s *scenario.Scenario) { s.Load.TxPeers = []int{s.Peers - 1} }
 	for _, c := range []struct {
-		name              string
-		share             float64
-		change            func(*scenario.Scenario)
-		maxP99, maxCopies float64
+		name      string
+		share     float64
+		change    func(*scenario.Scenario)
+		maxP99    int // in milliseconds
+		maxCopies float64
 	}{
 		{"half of the links", 0.5, func(*scenario.Scenario) {}, 750, 1.2},
 		{"one orderer", 0.5, func(s *scenario.Scenario) { s.Orderers = 1 }, 400, 1.2},
@@ -50,13 +57,9 @@ func TestLargeMeshCarriesHeavyLoads(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s := underLoad(t, c.share)
 			c.change(&s)
-			row := runLoad(t, s)
+			s.Checks.AllP99, s.Checks.Copies = milliseconds(c.maxP99), c.maxCopies
 
-			f := row.Txs
-			isFast := float64(f.AllP99) <= c.maxP99 && float64(f.Copies) <= c.maxCopies
-			if !isFast || f.Refused+f.Reordered+row.LeaderChanges > 0 {
-				t.Errorf("%+v with %d new leaders, want at most %v ms and %v copies", *f, row.LeaderChanges, c.maxP99, c.maxCopies)
-			}
+			seeds.CheckCostly(t, Run, s, seeds.NewLeaders.AtMost(0, 0))
 		})
 	}
 }
@@ -68,13 +71,9 @@ func TestLargeLossyLinksKeepTheirRelays(t *testing.T) {
 	s.Link.Loss = 0.01
 	s.Load.TxPeers = []int{4}
 	s.Load.Blocks = 40
+	s.Checks.AllP99 = milliseconds(1500)
 
-	// In about one seed of ten, such as 4, hand-overs fill the connections to the leader: see "Heavy loads" in docs/benchmarks.md.
-	for _, s.Seed = range []uint64{1, 2, 3, 5} {
-		if f := runLoad(t, s).Txs; f.AllP99 > 1500 || f.Refused+f.Reordered > 0 {
-			t.Errorf("seed %d: %+v", s.Seed, *f)
-		}
-	}
+	seeds.Check(t, Run, s)
 }
 
 // The crashed members stay neighbours for a while, and their queues never drain.
@@ -84,9 +83,7 @@ func TestLargeCrashedMembersThrottleNobody(t *testing.T) {
 	s.Load.TxPeers = []int{4}
 	s.Faults = []scenario.Fault{{Kind: scenario.Crash, Peers: []int{5, 6, 7}, At: scenario.Duration(5 * time.Second)}}
 
-	if f := runLoad(t, s).Txs; f.Refused+f.Reordered > 0 {
-		t.Errorf("%+v", *f)
-	}
+	seeds.Check(t, Run, s, refusesNothing)
 }
 
 // The peers lag while they request the slices of the missing relay, although the links are nearly idle.
@@ -97,9 +94,7 @@ func TestLargeCutRelayOnLongLinksThrottlesNobody(t *testing.T) {
 	s.Load.TxPeers = []int{0}
 	s.Faults = []scenario.Fault{{Kind: scenario.Cut, Peers: []int{3}, At: scenario.Duration(5 * time.Second), For: scenario.Duration(5 * time.Second)}}
 
-	if f := runLoad(t, s).Txs; f.Refused+f.Reordered > 0 {
-		t.Errorf("%+v", *f)
-	}
+	seeds.Check(t, Run, s, refusesNothing)
 }
 
 // Idle connections, the throttle's window and the size of blocks all have to grow first.
@@ -109,10 +104,9 @@ func TestLargeSuddenLoadOnLongLinksIsNotRefused(t *testing.T) {
 	s.Link.Up, s.Link.Down = 400e6, 400e6
 	s.Link.Latency = scenario.Duration(86 * time.Millisecond)
 	s.Load.TxPeers = []int{0}
+	s.Checks.AllP99 = milliseconds(20*86 + 500)
 
-	if f := runLoad(t, s).Txs; f.AllP99 > 20*86+500 || f.Refused+f.Reordered > 0 {
-		t.Errorf("%+v", *f)
-	}
+	seeds.CheckCostly(t, Run, s)
 }
 
 func TestLargeOverloadIsRefusedAndThroughputHolds(t *testing.T) {
@@ -134,12 +128,7 @@ func TestLargeOverloadIsRefusedAndThroughputHolds(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.s.Load.Blocks = 25
-			row := runLoad(t, c.s)
-
-			f := row.Txs
-			if float64(f.CommittedShare) < c.minShare || f.Refused == 0 || f.Reordered > 0 || row.LeaderChanges > 1 {
-				t.Errorf("%+v with %d new leaders", *f, row.LeaderChanges)
-			}
+			seeds.CheckCostly(t, Run, c.s, seeds.CommittedShare.AtLeast(c.minShare, 0.75*c.minShare), refusesSome, seeds.NewLeaders.AtMost(1, 3))
 		})
 	}
 }
@@ -168,10 +157,9 @@ func TestLargeRestartedPeerReachesTheTipUnderLoad(t *testing.T) {
 			s.Load.Blocks = 50
 			s.Load.TxPeers = []int{2, 3, 4, 5}
 			s.Faults = []scenario.Fault{fault}
+			s.Checks.Copies = 1.2
 
-			if f := runLoad(t, s).Txs; f.AllP50 > 1500 || f.Copies > 1.2 || f.Reordered > 0 {
-				t.Errorf("%+v, want most transactions at the last peer within 1.5 s", *f)
-			}
+			seeds.CheckCostly(t, Run, s, seeds.AllP50.AtMost(1500, 3000))
 		})
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/test/seeds"
 	"grapevine/internal/test/testkit"
-	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
 
@@ -18,20 +18,33 @@ func TestSoakLibraryKeepsItsBounds(t *testing.T) {
 		}
 		t.Run(s.Name, func(t *testing.T) {
 			t.Parallel()
-			p, err := s.Plan()
-			if err != nil {
-				t.Fatal(err)
-			}
-			o, err := Run(t.Context(), p, scenario.Grapevine, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Logf("%+v; trace %016x", o.Row(), o.Trace)
-			for _, b := range outcome.Judge(p, o) {
-				t.Error(b)
-			}
+			seeds.CheckCostly(t, Run, s)
 		})
 	}
+}
+
+// Other tests run those of these scenarios that CI has time for.
+func TestSoakLoadScenariosKeepTheirChecks(t *testing.T) {
+	if !testkit.IsCampaign() {
+		t.Skip("a campaign: run scripts/soak.sh --loads")
+	}
+	for _, s := range seeds.Files(t, loadScenarios+"*.toml", scenario.Events) {
+		t.Run(s.Name, func(t *testing.T) {
+			t.Parallel()
+			seeds.Check(t, Run, s)
+		})
+	}
+}
+
+const loadScenarios = "../bench/load/"
+
+// loadScenario returns a scenario of testnet/bench/load.
+func loadScenario(name string) scenario.Scenario {
+	return testkit.Must(scenario.Find(loadScenarios + name + ".toml"))
+}
+
+func milliseconds(n int) scenario.Duration {
+	return scenario.Duration(time.Duration(n) * time.Millisecond)
 }
 
 func TestSoakSlowPeerEndsCloseBehind(t *testing.T) {

@@ -1,0 +1,50 @@
+package seeds
+
+import (
+	"fmt"
+
+	"grapevine/testnet/outcome"
+)
+
+// Figure is a figure of a run with transactions.
+type Figure struct {
+	name string
+	of   func(outcome.Row) outcome.Figure
+}
+
+// The figures that tests bound beside a scenario's checks. Times are in milliseconds.
+var (
+	OwnP50         = Figure{"the own p50", func(r outcome.Row) outcome.Figure { return r.Txs.OwnP50 }}
+	AllP50         = Figure{"the p50 at all peers", func(r outcome.Row) outcome.Figure { return r.Txs.AllP50 }}
+	CommittedBits  = Figure{"the committed bits a second", func(r outcome.Row) outcome.Figure { return r.Txs.CommittedBits }}
+	CommittedShare = Figure{"the committed share of the link", func(r outcome.Row) outcome.Figure { return r.Txs.CommittedShare }}
+	Refused        = Figure{"the refused transactions", func(r outcome.Row) outcome.Figure { return outcome.Figure(r.Txs.Refused) }}
+	NewLeaders     = Figure{"the new leaders", func(r outcome.Row) outcome.Figure { return outcome.Figure(r.LeaderChanges) }}
+)
+
+// Bound limits the median and the worst value of a figure.
+type Bound struct {
+	figure        Figure
+	median, worst float64
+	isLower       bool
+}
+
+// AtMost returns an upper bound.
+func (f Figure) AtMost(median, worst float64) Bound { return Bound{f, median, worst, false} }
+
+// AtLeast returns a lower bound.
+func (f Figure) AtLeast(median, worst float64) Bound { return Bound{f, median, worst, true} }
+
+// breach describes how a run misses a limit, or returns "". An unknown figure misses every limit.
+func (b Bound) breach(r outcome.Row, limit float64) string {
+	value := float64(b.figure.of(r))
+	want, isKept := "at most", value <= limit
+	if b.isLower {
+		want, isKept = "at least", value >= limit
+	}
+
+	if isKept {
+		return ""
+	}
+	return fmt.Sprintf("%s: %.5g, want %s %v", b.figure.name, value, want, limit)
+}

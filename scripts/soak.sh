@@ -27,6 +27,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --lives [D [bft|raft|any]]
        scripts/soak.sh --scenarios
        scripts/soak.sh --simulate [N]
+       scripts/soak.sh --loads [TESTS]
        scripts/soak.sh --worlds
        scripts/soak.sh --members
        scripts/soak.sh --adversary [CASE…]
@@ -99,6 +100,9 @@ Usage: scripts/soak.sh --long
                 real peers
   --simulate N  instead of a testnet: N random scenarios (default 4000) in the event
                 world, others than those of scripts/test.sh, and the built-in scenarios
+  --loads       instead of a testnet: every scenario of testnet/bench/load, every built-in one of
+                up to 200 peers, and every case of rejoining and of capacity, on five seeds
+                each. TESTS is a pattern of go test -run, such as LoadScenarios/cut-wide
   --worlds      instead of a testnet: do the two simulated worlds agree on bodies of
                 1 MiB, and on those of 128 KiB in 15 runs? (scripts/test.sh plays 1, of
                 fewer peers) Is GossipSub as measured elsewhere, of five networks? And are
@@ -200,6 +204,16 @@ simulate() {
 	[[ $count =~ ^[1-9][0-9]*$ ]] || die "--simulate wants how many scenarios, not $count"
 	GRAPEVINE_SIM_SEEDS=1001-$((1000 + count)) go test -count=1 -v -run '^TestLargeRandomScenarios$' -timeout 24h ./testnet/scenario &&
 		exec go test -count=1 -v -run '^TestSoakLibraryKeepsItsBounds$' -timeout 24h ./testnet/events
+}
+
+# Of the packet world, only the files of testnet/bench/load run.
+loads() {
+	(($# < 2)) || die "--loads wants nothing after the pattern, not $2"
+	local code=0
+	export GOGC=${GOGC:-400}
+	go test -count=1 -v -run "${1-^Test(Large|Soak)}" -timeout 0 ./testnet/events || code=$?
+	go test -count=1 -v -cpu 1 -run "${1-^TestSoakLoadScenarios}" -timeout 0 ./testnet/packets || code=$?
+	exit "$code"
 }
 
 database=${GOVULNDB:-https://vuln.go.dev}
@@ -426,6 +440,7 @@ while (($#)); do
 	--follower) follower "${@:2}" ;;
 	--scenarios) alone "$@" && scenarios ;;
 	--simulate) simulate "${@:2}" ;;
+	--loads) loads "${@:2}" ;;
 	-h | --help) usage && exit 0 ;;
 	--) shift && break ;;
 	*) die "unknown argument $1" ;;

@@ -34,6 +34,7 @@ jobs:
           - --ledger
           - --linearizable
           - --lives 30m
+          - --loads
           - --long
           - --malicious 30m
           - --manual
@@ -59,3 +60,16 @@ jobs:
       - if: matrix.arguments == '--model'
         run: apt-get update -q && apt-get install -qy --no-install-recommends spin
       - run: scripts/soak.sh ${{ matrix.arguments }}
+
+  against:
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # it builds the last release
+      - run: git config --global --add safe.directory "$PWD"
+      # The name of the last record in testdata/released ends with that release's revision.
+      - run: scripts/bench.sh --against "$(basename "$(printf '%s\n' testdata/released/*-*/ | sort -V | tail -n 1)" | cut -d- -f2)" --seeds 3

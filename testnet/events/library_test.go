@@ -31,9 +31,17 @@ func TestSoakLoadScenariosKeepTheirChecks(t *testing.T) {
 	for _, s := range seeds.Files(t, loadScenarios+"*.toml", scenario.Events) {
 		t.Run(s.Name, func(t *testing.T) {
 			t.Parallel()
-			seeds.Check(t, Run, s)
+			seeds.Check(t, Run, s, knownLimits[s.Name]...)
 		})
 	}
+}
+
+// knownLimits has the bounds of "Known limits" in docs/benchmarks.md that a scenario's checks cannot express.
+var knownLimits = map[string][]seeds.Bound{
+	"cut-wide":          {seeds.Rejoin.AtMost(11_000, 19_000)},
+	"firewall-overload": {seeds.NewLeaders.AtMost(2, 4)},
+	"loss-large":        {seeds.Refused.AtMost(0, 1000)},
+	"sparse-narrow":     {seeds.NewLeaders.AtMost(4, 8)},
 }
 
 const loadScenarios = "../bench/load/"

@@ -20,7 +20,17 @@ var (
 	CommittedShare = Figure{"the committed share of the link", func(r outcome.Row) outcome.Figure { return r.Txs.CommittedShare }}
 	Refused        = Figure{"the refused transactions", func(r outcome.Row) outcome.Figure { return outcome.Figure(r.Txs.Refused) }}
 	NewLeaders     = Figure{"the new leaders", func(r outcome.Row) outcome.Figure { return outcome.Figure(r.LeaderChanges) }}
+	Rejoin         = Figure{"the time to rejoin", timeToRejoin}
 )
+
+// timeToRejoin is of the first fault. A peer that has not rejoined counts with the rest of the load, plus its lag at the end.
+func timeToRejoin(r outcome.Row) outcome.Figure {
+	first := r.Rejoins[0]
+	if !first.Rejoined {
+		return first.Observed + first.Lag
+	}
+	return first.Took
+}
 
 // Bound limits the median and the worst value of a figure.
 type Bound struct {

@@ -51,9 +51,8 @@ func (e *Engine) SetOrderers(self wire.PeerID, isOrderer func(wire.PeerID) bool)
 	e.queue.self, e.queue.isOrderer = self, isOrderer
 }
 
-// updateQueue decides whether this member must wait before it requests blocks from orderers. Best is the greatest height of its neighbours.
-func (e *Engine) updateQueue(now time.Time, best uint64) {
-	q := &e.queue
+// update decides whether the engine's member must wait before it requests blocks from orderers. Best is the greatest height of its neighbours.
+func (q *queue) update(now time.Time, e *Engine, best uint64) {
 	q.until = time.Time{}
 	if !isFarBelow(e.tip, best) || q.isOrderer == nil || q.isOrderer(q.self) {
 		q.since, q.last = time.Time{}, poll{}
@@ -74,11 +73,11 @@ func (e *Engine) updateQueue(now time.Time, best uint64) {
 	switch {
 	case q.last.at.IsZero():
 		q.patience, q.hasMoved = now.Add(gapTimeout), false
-		e.pollHead(now, head)
+		q.pollHead(now, e, head)
 	case e.proven > q.last.proven && now.Sub(q.last.at) >= pollSpacing:
 		extended := q.patience.Add(q.last.madeGood(now, e.peers, e.proven))
 		q.patience = deadline.Earliest(extended, now.Add(gapTimeout))
-		e.pollHead(now, head)
+		q.pollHead(now, e, head)
 	}
 
 	if end := deadline.Earliest(q.endOfWait(), limit); now.Before(end) {
@@ -109,10 +108,10 @@ func (q *queue) head(peers peerList, best uint64) (head []*neighbour) {
 }
 
 // pollHead asks the head of the queue for its heights. A neighbour answers a Pull for an empty range with a Tip.
-func (e *Engine) pollHead(now time.Time, head []*neighbour) {
-	e.queue.last = poll{at: now, proven: e.proven, tips: map[wire.PeerID]uint64{}}
+func (q *queue) pollHead(now time.Time, e *Engine, head []*neighbour) {
+	q.last = poll{at: now, proven: e.proven, tips: map[wire.PeerID]uint64{}}
 	for _, n := range head {
-		e.queue.last.tips[n.id] = n.tip
+		q.last.tips[n.id] = n.tip
 		e.effects.Send(n.id, &message.Pull{Tip: e.tip, Upto: e.tip})
 	}
 }

@@ -28,7 +28,7 @@ func TestSoakLoadScenariosKeepTheirChecks(t *testing.T) {
 	if !testkit.IsCampaign() {
 		t.Skip("a campaign: run scripts/soak.sh --loads")
 	}
-	for _, s := range seeds.Files(t, loadScenarios+"*.toml", scenario.Events) {
+	for _, s := range seeds.Files(t, loadScenarios, scenario.Events) {
 		t.Run(s.Name, func(t *testing.T) {
 			t.Parallel()
 			seeds.Check(t, Run, s, knownLimits[s.Name]...)

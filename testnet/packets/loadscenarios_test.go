@@ -14,7 +14,7 @@ func TestSoakLoadScenariosKeepTheirChecks(t *testing.T) {
 	if !testkit.IsCampaign() {
 		t.Skip("a campaign: run scripts/soak.sh --loads")
 	}
-	for _, s := range seeds.Files(t, "../bench/load/*.toml", scenario.Packets) {
+	for _, s := range seeds.Files(t, "../bench/load", scenario.Packets) {
 		t.Run(s.Name, func(t *testing.T) {
 			world := func(_ context.Context, p *scenario.Plan, protocol string, _ func(float64)) (*outcome.Outcome, error) {
 				return playing(t, p, protocol), nil

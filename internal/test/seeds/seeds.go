@@ -6,11 +6,11 @@ package seeds
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"grapevine/internal/files/dirglob"
 	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -99,11 +99,11 @@ func summary(r outcome.Row) string {
 		r.Txs.OwnP99, r.Txs.AllP99, r.Txs.Copies, r.Txs.CommittedShare, r.Txs.Refused, r.LeaderChanges, r.Rejoins)
 }
 
-// Files returns the scenarios of a world in the files that match a pattern. There must be one. A file that names no world is one of the
+// Files returns the scenarios of a world in a directory. There must be one. A file that names no world is one of the
 // event world.
-func Files(t testing.TB, pattern, world string) (list []scenario.Scenario) {
+func Files(t testing.TB, dir, world string) (list []scenario.Scenario) {
 	t.Helper()
-	for _, path := range testkit.Must(filepath.Glob(pattern)) {
+	for _, path := range testkit.Must(dirglob.Match(dir, "*.toml")) {
 		s, err := scenario.Find(path)
 		testkit.NoError(t, err)
 		list = append(list, s)
@@ -111,7 +111,7 @@ func Files(t testing.TB, pattern, world string) (list []scenario.Scenario) {
 
 	list = slices.DeleteFunc(list, func(s scenario.Scenario) bool { return s.World != world })
 	if len(list) == 0 {
-		t.Fatalf("no file of the world %s matches %s", world, pattern)
+		t.Fatalf("no file of the world %s is in %s", world, dir)
 	}
 	return list
 }

@@ -3,12 +3,12 @@ package seeds
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
 	"time"
 
+	"grapevine/internal/files/dirglob"
 	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -86,7 +86,7 @@ func TestCostlyScenarioGetsAllSeedsAfterAMissAndInCampaigns(t *testing.T) {
 
 func TestNoScenarioChoosesItsSeed(t *testing.T) {
 	const testnet = "../../../testnet/"
-	paths := slices.Concat(testkit.Must(filepath.Glob(testnet+"scenarios/*.toml")), testkit.Must(filepath.Glob(testnet+"bench/load/*.toml")))
+	paths := slices.Concat(testkit.Must(dirglob.Match(testnet+"scenarios", "*.toml")), testkit.Must(dirglob.Match(testnet+"bench/load", "*.toml")))
 	if len(paths) == 0 {
 		t.Fatal("found no scenario")
 	}

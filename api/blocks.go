@@ -46,7 +46,7 @@ func (n *node) GetBlock(ctx context.Context, req *connect.Request[apipb.GetBlock
 		return nil, err
 	}
 
-	yieldToSubmissions(ctx)
+	yieldToSubmissions(ctx, cost)
 	if err := budgetOf(ctx).acquireSoon(ctx, cost); err != nil {
 		return nil, err
 	}

@@ -186,6 +186,8 @@ type requestBudget struct {
 	stall   time.Duration // Config.Stall
 	// inParts means that the answer is written in parts, so its data is needed until the last one.
 	inParts bool
+	// turnRest is what the request may read before its next turn: see yieldToSubmissions.
+	turnRest int
 }
 
 type requestBudgetKey struct{}

@@ -91,6 +91,10 @@ func (c *gatewayClient) MaySubmit() error {
 
 func (c *gatewayClient) AwaitTurn(bytes int) (func(), error) { return awaitTurn(c.r.Context(), bytes) }
 
+func (c *gatewayClient) Yield(ctx context.Context, bytes int) {
+	yieldToSubmissions(ctx, minAnswerCost+bytes)
+}
+
 func (c *gatewayClient) Hold(bytes int) error { return c.take(c.budget.body, bytes) }
 
 func (c *gatewayClient) Grow(bytes int) error { return c.take(c.results, bytes) }

@@ -24,6 +24,8 @@ func (n *node) GetTxProof(ctx context.Context, req *connect.Request[apipb.GetTxP
 	if err != nil {
 		return nil, err
 	}
+
+	yieldToSubmissions(ctx, cost)
 	if err := budgetOf(ctx).acquireSoon(ctx, cost); err != nil {
 		return nil, err
 	}
@@ -105,6 +107,8 @@ func (n *node) GetSnapshot(ctx context.Context, req *connect.Request[apipb.GetSn
 	if err != nil {
 		return nil, err
 	}
+
+	yieldToSubmissions(ctx, cost)
 	if err := budgetOf(ctx).acquireSoon(ctx, minAnswerCost+cost); err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ func (n *node) submittedTxs(ctx context.Context, req *apipb.SubmitTxsRequest) ([
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		t, err := n.heldTx(id)
+		t, err := n.heldTx(ctx, id)
 		if err != nil {
 			return nil, err
 		}
@@ -56,7 +56,7 @@ func (n *node) submittedTxs(ctx context.Context, req *apipb.SubmitTxsRequest) ([
 }
 
 // heldTx returns a pending or committed transaction. The pool is first, since transactions move from there to the chain.
-func (n *node) heldTx(text string) (*block.Tx, error) {
+func (n *node) heldTx(ctx context.Context, text string) (*block.Tx, error) {
 	id, err := block.ParseID(text)
 	if err != nil {
 		return nil, invalid("ids has %.80q: want a transaction's whole ID", text)
@@ -65,6 +65,7 @@ func (n *node) heldTx(text string) (*block.Tx, error) {
 		return t, nil
 	}
 
+	yieldToSubmissions(ctx, 0) // all IDs share one turn, since the submission waits for another
 	t, _, err := n.cfg.Ledger.Tx(id)
 	if errors.Is(err, ledger.ErrNotFound) {
 		return nil, connect.NewError(connect.CodeNotFound, fmt.Errorf("the node does not have transaction %s: submit its bytes", id))

@@ -81,6 +81,8 @@ func (n *node) GetCertificate(ctx context.Context, req *connect.Request[apipb.Ge
 // proveInTurn makes a proof and encodes it. The turn bounds its memory until the request's budget does, so that a request that
 // waits for orderers holds no memory that other answers need.
 func (n *node) proveInTurn(ctx context.Context, prove func(context.Context) (*proof.Result, error)) (*proof.Result, []byte, error) {
+	yieldToSubmissions(ctx, minAnswerCost)
+
 	waiting, done, err := n.startWait(ctx, resultProofTimeout.Nanoseconds())
 	if err != nil {
 		return nil, nil, err

@@ -44,7 +44,12 @@ func (n *node) GetRules(ctx context.Context, req *connect.Request[apipb.GetRules
 	if err != nil {
 		return nil, err
 	}
-	if err := budgetOf(ctx).acquireSoon(ctx, rulesCost(rules, size)); err != nil {
+
+	cost := rulesCost(rules, size)
+	if len(headers) > 0 { // each change is read from its block
+		yieldToSubmissions(ctx, cost)
+	}
+	if err := budgetOf(ctx).acquireSoon(ctx, cost); err != nil {
 		return nil, err
 	}
 	res := &apipb.GetRulesResponse{Rules: rulesView(rules, from), More: len(headers) < shown}

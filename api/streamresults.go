@@ -12,8 +12,8 @@ import (
 	"grapevine/block"
 )
 
-// reserve waits until the application has executed a block, if the stream has results, and then for the memory of the
-// answer. It returns the size of the results' logs and data.
+// reserve waits until the application has executed a block, if the stream has results, and then for a turn and the memory of
+// the answer. It returns the size of the results' logs and data.
 //
 // It does not keep the results: no budget would count them during the wait for memory.
 func (c *streamCursor) reserve(ctx context.Context, h *block.Header, d detail, beat func() error) (resultBytes int, err error) {
@@ -27,6 +27,11 @@ func (c *streamCursor) reserve(ctx context.Context, h *block.Header, d detail, b
 			return 0, err
 		}
 		cost += int(h.TxCount)*resultCost + resultBytes*resultByteCost
+	}
+
+	// A stream that keeps up takes no turns. Its work follows the chain's, so they would only delay it.
+	if isOnDisk := c.node.cfg.Ledger.Recent(h.Height) == nil; isOnDisk {
+		yieldToSubmissions(ctx, cost)
 	}
 	return resultBytes, budgetOf(ctx).acquire(ctx, cost)
 }

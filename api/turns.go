@@ -15,16 +15,28 @@ import (
 func (s *Server) newQueue() *turns.Queue {
 	return turns.New(turns.Config{
 		Pending: func() (int, time.Time) {
-			_, bytes, oldest := s.cfg.Pool.Pending()
-			return bytes, oldest.Add(s.cfg.Ledger.State().Rules().MinBlockInterval)
+			count, _, oldest := s.cfg.Pool.Pending()
+			return count, oldest.Add(s.cfg.Ledger.State().Rules().MinBlockInterval)
 		},
 		IsBusy:     func() bool { return s.stopping.Err() == nil && s.cfg.isProcessorBusy() },
 		OnOverload: s.cfg.OnOverload,
 	})
 }
 
-// yieldToSubmissions precedes a costly read: see turns.Lane.Yield.
-func yieldToSubmissions(ctx context.Context) { ctx.Value(connKey{}).(*limitedConn).lane.Yield(ctx) }
+// readsPerTurn is how much a request may read in one turn, by the memory for its answers. Otherwise a stream of small blocks could
+// get fewer of them than the chain makes.
+const readsPerTurn = 16 * minAnswerCost
+
+// yieldToSubmissions precedes a costly read whose answer needs so much memory: see turns.Lane.Yield. A request takes a turn for
+// its first read, and another after each readsPerTurn.
+func yieldToSubmissions(ctx context.Context, cost int) {
+	budget := budgetOf(ctx)
+	if budget.turnRest <= 0 {
+		ctx.Value(connKey{}).(*limitedConn).lane.Yield(ctx)
+		budget.turnRest = readsPerTurn
+	}
+	budget.turnRest -= cost
+}
 
 // awaitTurn waits until a request may submit so many bytes: see turns.Lane.Await.
 func awaitTurn(ctx context.Context, bytes int) (done func(), err error) {

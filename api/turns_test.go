@@ -1,7 +1,10 @@
 package api
 
 import (
+	"context"
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -9,8 +12,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
+
+	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/app/execution"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/test/testkit"
 	"grapevine/internal/text/refusal"
+	"grapevine/ledger"
+	"grapevine/proof"
 )
 
 // overloadedWorld is a world in virtual time with a backlog in its pool, whose processors are always busy.
@@ -22,19 +33,37 @@ type overloadedWorld struct {
 	accepted  atomic.Int64
 }
 
-func newOverloadedWorld(t *testing.T) *overloadedWorld {
+func newOverloadedWorld(t *testing.T, edits ...func(*Config)) *overloadedWorld {
+	return newBusyWorld(t, 1024, 1, edits...)
+}
+
+// newBusyWorld returns such a world with any pool, whose transactions have waited for a second.
+func newBusyWorld(t *testing.T, pendingTxs, payloadBytes int, edits ...func(*Config)) *overloadedWorld {
 	w := &overloadedWorld{memory: NewMemory()}
 	w.world = newWorld(t, func(c *Config) {
 		c.Listener = w.memory
 		c.OnOverload = func() { w.overloads.Add(1) }
 		c.isProcessorBusy = func() bool { return true }
+		c.ProveResult = func(context.Context, ledger.Place) (*proof.Result, error) { return nil, execution.ErrUnknown }
+		c.ProveState = func(context.Context, uint64) (*proof.Result, error) { return nil, execution.ErrUnknown }
+		for _, edit := range edits {
+			edit(c)
+		}
 	})
-	for range 16 {
-		w.submit(t.Context(), []*block.Tx{w.tx(strings.Repeat("x", 40_000))})
-	}
+	w.fillPool(pendingTxs, payloadBytes)
 	time.Sleep(time.Second) // virtual: the pool ages
 	t.Cleanup(w.requests.Wait)
 	return w
+}
+
+// fillPool adds transactions as if neighbours had sent them.
+func (w *overloadedWorld) fillPool(count, payloadBytes int) {
+	for range count {
+		w.cfg.Pool.Offer(time.Now(), []*block.Tx{w.tx(strings.Repeat("x", payloadBytes))})
+	}
+	if got, _, _ := w.cfg.Pool.Pending(); got != count {
+		w.t.Fatalf("the pool has taken %d of %d transactions", got, count)
+	}
 }
 
 // flood begins submissions on a new connection, each of which takes a whole turn. It returns their client.
@@ -52,6 +81,18 @@ func (w *overloadedWorld) flood(count int) *Client {
 		synctest.Wait()
 	}
 	return client
+}
+
+// Seven peers that just keep up with 13 Mbit/s have such pools, and are always busy.
+func TestFewLargeTransactionsAreNoBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const count = 20
+		w := newBusyWorld(t, 500, 8000)
+		w.flood(count)
+		if got := w.accepted.Load(); got != count {
+			t.Errorf("%d of %d submissions are accepted at once", got, count)
+		}
+	})
 }
 
 func TestOverloadedNodeLeavesRequestsInTheSocketsAndAnswersProbes(t *testing.T) {
@@ -105,22 +146,146 @@ func TestSubmissionWithoutATurnIsRefusedAsBusyUnlessCommitted(t *testing.T) {
 	})
 }
 
-func TestReadOfABlockTakesATurnOnlyWhileSubmissionsWait(t *testing.T) {
+// timeOf returns how long a page takes on a new connection, beside a number of submissions that have just arrived.
+func (w *overloadedWorld) timeOf(path string, submissions, wantStatus int) time.Duration {
+	w.t.Helper()
+	w.flood(submissions)
+	defer w.requests.Wait()
+
+	start := time.Now()
+	status, body := w.get(path)
+	w.want(path, status, body, wantStatus)
+	return time.Since(start)
+}
+
+// oneTurn is how long a submission of flood waits for the processor.
+const oneTurn = 200 * time.Millisecond
+
+func TestCostlyReadsTakeATurnOnlyWhileSubmissionsWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newOverloadedWorld(t)
+		tx := w.tx("old")
+		w.grow(tx)
+
+		id := tx.ID().String()
+		for _, c := range []struct {
+			path   string
+			status int
+			want   time.Duration
+		}{
+			{"/v1/blocks/1", http.StatusOK, oneTurn},
+			{"/v1/txs/" + id + "/proof", http.StatusOK, oneTurn},
+			{"/v1/txs/" + id + "/result-proof", http.StatusNotFound, oneTurn},
+			{"/v1/blocks/1/certificate", http.StatusNotFound, oneTurn},
+			{"/v1/txs/" + id, http.StatusOK, 0}, // clients wait for their commits so
+			{"/v1/rules", http.StatusOK, 0},
+		} {
+			if got := w.timeOf(c.path, 0, c.status); got > 0 {
+				t.Errorf("%s takes %v without submissions", c.path, got)
+			}
+			if got := w.timeOf(c.path, 5, c.status); got != c.want {
+				t.Errorf("%s takes %v beside submissions, want %v", c.path, got, c.want)
+			}
+		}
+	})
+}
+
+func TestRulesWithChangesTakeATurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newOverloadedWorld(t, withAdministrator(t))
+		w.change(members(1, 1)...)
+		if got := w.timeOf("/v1/rules", 5, http.StatusOK); got != oneTurn {
+			t.Errorf("the rules take %v, want one turn", got)
+		}
+	})
+}
+
+func TestSnapshotTakesATurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newOverloadedWorld(t)
 		w.grow(w.tx("old"))
+		node := apicall.Of(w.flood(0))
+		w.flood(5)
 
-		for _, submissions := range []int{0, 5} {
-			w.flood(submissions)
-			start := time.Now()
-			status, body := w.get("/v1/blocks/1")
-			w.want("the block", status, body, http.StatusOK)
-
-			if accepted := w.accepted.Load(); (time.Since(start) > 0) != (submissions > 0) || accepted > 1 {
-				t.Errorf("beside %d submissions, the read takes %v, and %d go first", submissions, time.Since(start), accepted)
-			}
+		start := time.Now()
+		testkit.Must(apicall.Call(t.Context(), node, node.RPC.GetSnapshot, &apipb.GetSnapshotRequest{Height: 1}))
+		if got := time.Since(start); got != oneTurn {
+			t.Errorf("the snapshot takes %v, want one turn", got)
 		}
 		w.requests.Wait()
+	})
+}
+
+// timeAmongArrivals returns how long a page takes while a submission arrives in the middle of each turn. So each turn of the page
+// follows exactly one submission.
+func (w *overloadedWorld) timeAmongArrivals(path string) (took time.Duration) {
+	w.flood(1)
+	w.requests.Go(func() {
+		start := time.Now()
+		status, body := w.get(path)
+		w.want(path, status, body, http.StatusOK)
+		took = time.Since(start)
+	})
+
+	time.Sleep(oneTurn / 2) // virtual
+	for range 3 {
+		w.flood(1)
+		time.Sleep(oneTurn)
+	}
+	w.requests.Wait()
+	return took
+}
+
+func TestStreamsTakeTurnsOnlyForBlocksOnDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newOverloadedWorld(t)
+		const small = 20 // more than a stream reads in one turn, and fewer than in two
+		for range small {
+			w.grow(w.tx("old"))
+		}
+		large := strings.Repeat("x", 65_000)
+		for w.cfg.Ledger.Recent(small) != nil {
+			var txs []*block.Tx
+			for range 60 {
+				txs = append(txs, w.tx(large))
+			}
+			w.grow(txs...)
+		}
+		tip := w.grow(w.tx("new")).Height
+
+		for _, stream := range []string{"/v1/blocks", "/v1/txs"} {
+			for query, want := range map[string]time.Duration{
+				fmt.Sprintf("?from=1&to=%d", small):     2 * oneTurn,
+				fmt.Sprintf("?from=%d&to=%d", tip, tip): 0,
+			} {
+				if got := w.timeAmongArrivals(stream + query); got != want {
+					t.Errorf("%s%s takes %v, want %v", stream, query, got, want)
+				}
+			}
+		}
+	})
+}
+
+func TestIDsShareOneTurnForTheirReadsOfTheLedger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newOverloadedWorld(t)
+		committed, pending := w.tx("old"), w.tx("new")
+		w.grow(committed)
+		w.submit(t.Context(), []*block.Tx{pending})
+		node := apicall.Of(w.flood(0))
+
+		for tx, want := range map[*block.Tx]time.Duration{committed: oneTurn, pending: 0} {
+			// The malformed ID ends the request before the turn of its submission.
+			ids := append(slices.Repeat([]string{tx.ID().String()}, maxSubmitIDs-1), "malformed")
+			w.flood(5)
+
+			start := time.Now()
+			_, err := apicall.Call(t.Context(), node, node.RPC.SubmitTxs, &apipb.SubmitTxsRequest{Ids: ids})
+			if got := time.Since(start); got != want || connect.CodeOf(err) != connect.CodeInvalidArgument {
+				t.Errorf("the IDs of %q take %v, want %v; the error is %v", tx.Payload, got, want, err)
+			}
+			w.requests.Wait()
+		}
 	})
 }
 

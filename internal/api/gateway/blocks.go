@@ -35,7 +35,9 @@ func (r *request) readBlock(height uint64, byteCost int) (b shownBlock, err erro
 	}
 	h, err := r.cfg.Ledger.Header(height)
 	if err == nil {
-		err = r.client.Reserve(r.ctx, (1+byteCost)*int(h.BodySize)+readTxCost*int(h.TxCount))
+		cost := (1+byteCost)*int(h.BodySize) + readTxCost*int(h.TxCount)
+		r.client.Yield(r.ctx, cost)
+		err = r.client.Reserve(r.ctx, cost)
 	}
 	if err == nil {
 		b.Block, err = r.cfg.Ledger.Block(height)

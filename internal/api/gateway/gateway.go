@@ -58,6 +58,8 @@ type Client interface {
 	MaySubmit() error
 	// AwaitTurn waits until the node has processor time for a submission. The caller must call done after the submission.
 	AwaitTurn(bytes int) (done func(), err error)
+	// Yield lets waiting submissions go before a read that needs so much memory.
+	Yield(ctx context.Context, bytes int)
 	// Hold takes memory until the request ends, or fails at once.
 	Hold(bytes int) error
 	// Reserve releases the memory of the last answer, and waits for that of the next one. Grow adds to it, or fails at once.

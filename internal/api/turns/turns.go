@@ -12,7 +12,7 @@
 //   - While many submissions wait, their connections are read only once in a turn. The excess stays in the sockets.
 //   - A submission that gets no turn in time is refused. These are few, since the queue holds few.
 //
-// Reads of blocks take turns only while submissions wait, and other requests, such as health probes, never. The package starts no goroutine.
+// Costly reads take turns only while submissions wait, and other requests, such as health probes, never. The package starts no goroutine.
 package turns
 
 import (
@@ -48,8 +48,8 @@ var ErrNoTurn = fmt.Errorf("%w: this node's processors are overloaded: submit th
 
 // Config configures a Queue. All fields are required.
 type Config struct {
-	// Pending returns the bytes of the transactions that wait for a block, and since when a block could have taken the oldest.
-	Pending func() (bytes int, oldest time.Time)
+	// Pending returns the number of transactions that wait for a block, and since when a block could have taken the oldest.
+	Pending func() (count int, oldest time.Time)
 	// IsBusy reports whether other work waits for a processor: see IsProcessorBusy.
 	IsBusy func() bool
 	// OnOverload is called for each submission that has waited for groupWait or longer.

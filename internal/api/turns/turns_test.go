@@ -45,12 +45,12 @@ func TestSubmissionWaitsOnlyForABusyProcessWithMuchWork(t *testing.T) {
 		pending, bytes int
 		busy, want     time.Duration
 	}{
-		"idle":                       {backlogBytes, 100, 0, 0},
-		"busy with other work":       {backlogBytes - 1, 4 << 20, time.Hour, 0},
-		"busy for a while":           {backlogBytes, 100, 8 * time.Millisecond, 16 * time.Millisecond},
-		"busy for ever":              {backlogBytes, 100, time.Hour, groupWait},
-		"busy for ever, a batch":     {backlogBytes, 3 * groupBytes, time.Hour, 3 * groupWait},
-		"busy for ever, the largest": {backlogBytes, 4 << 20, time.Hour, maxWait},
+		"idle":                       {backlogTxs, 100, 0, 0},
+		"busy with other work":       {backlogTxs - 1, 4 << 20, time.Hour, 0},
+		"busy for a while":           {backlogTxs, 100, 8 * time.Millisecond, 16 * time.Millisecond},
+		"busy for ever":              {backlogTxs, 100, time.Hour, groupWait},
+		"busy for ever, a batch":     {backlogTxs, 3 * groupBytes, time.Hour, 3 * groupWait},
+		"busy for ever, the largest": {backlogTxs, 4 << 20, time.Hour, maxWait},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
@@ -103,7 +103,7 @@ func TestYoungPoolIsMuchWorkOnlyIfManySubmissionsHaveFilledIt(t *testing.T) {
 	oldest := time.Unix(1, 0)
 	now := oldest.Add(uncommittedAge)
 	for i := range manyUncommitted {
-		if w.isMuch(now, 100*backlogBytes, oldest) {
+		if w.isMuch(now, 100*backlogTxs, oldest) {
 			t.Fatalf("%d submissions are much work", i)
 		}
 		end := w.begin(now, 1)
@@ -121,9 +121,28 @@ func TestYoungPoolIsMuchWorkOnlyIfManySubmissionsHaveFilledIt(t *testing.T) {
 	}
 }
 
+func TestFewTransactionsAreABacklogOnlyIfThisNodeWasOfferedMuch(t *testing.T) {
+	var w work
+	oldest := time.Unix(1, 0)
+	now := oldest.Add(backlogAge)
+	w.begin(oldest, backlogBytes)() // it is committed
+	w.begin(now, backlogBytes-1)()
+	if w.isMuch(now, backlogTxs-1, oldest) {
+		t.Error("the pool is a backlog below both bounds")
+	}
+
+	w.begin(now, 1)()
+	if !w.isMuch(now, 1, oldest) {
+		t.Error("large submissions behind an old transaction are little work")
+	}
+	if w.isMuch(now, 1, oldest.Add(time.Millisecond)) {
+		t.Error("a young pool is a backlog")
+	}
+}
+
 func TestSmallSubmissionsShareAWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueue(backlogBytes, always)
+		q := newQueue(backlogTxs, always)
 		for i, want := range []time.Duration{groupWait, 0, groupWait, 0} {
 			if got := waitOf(t, q, groupBytes/2); got != want {
 				t.Errorf("submission %d waits for %v, want %v", i, got, want)
@@ -134,7 +153,7 @@ func TestSmallSubmissionsShareAWait(t *testing.T) {
 
 func TestConnectionsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueue(backlogBytes, always)
+		q := newQueue(backlogTxs, always)
 		fill(t, q, 20)
 		if got := waitOf(t, q, groupBytes); got != 2*groupWait {
 			t.Errorf("the wait is %v, want one turn of each connection", got)
@@ -144,7 +163,7 @@ func TestConnectionsTakeTurns(t *testing.T) {
 
 func TestCancelledSubmissionLeavesTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueue(backlogBytes, always)
+		q := newQueue(backlogTxs, always)
 		lane := fill(t, q, longQueue-1)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -156,7 +175,7 @@ func TestCancelledSubmissionLeavesTheQueue(t *testing.T) {
 
 func TestOnlyConnectionsInALongQueueAreLeftUnread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q, start := newQueue(backlogBytes, always), time.Now()
+		q, start := newQueue(backlogTxs, always), time.Now()
 		lane := fill(t, q, longQueue-1)
 		lane.AwaitRead()
 		fill(t, q, longQueue)

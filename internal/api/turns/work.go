@@ -17,22 +17,32 @@ const (
 	// uncommittedAge: a chain that commits sooner keeps up, and turns would only make its groups and blocks smaller.
 	manyUncommitted = 128
 	uncommittedAge  = 500 * time.Millisecond
-	// A pool with backlogBytes, whose oldest transaction has waited for backlogAge, bounds batches. A younger pool may have
-	// any size, since large blocks are cheaper. After 2 s the orderers would suspect their leader of censorship.
-	backlogBytes = 256 << 10
+	// A backlog bounds batches. A pool is one if its oldest transaction has waited for backlogAge, and it has backlogTxs or
+	// this node has been offered backlogBytes since. A younger pool may have any size, since large blocks are cheaper. After
+	// 2 s the orderers would suspect their leader of censorship.
+	//
+	// The pool's bytes do not count. A saturated network that keeps up has megabytes of large transactions under way, as in
+	// lab bench links, and turns would double their latency.
 	backlogAge   = time.Second
+	backlogTxs   = 1024
+	backlogBytes = 1 << 20
 )
 
 // work tracks the submissions that have begun. Only their ends may be concurrent.
 type work struct {
-	running atomic.Int64               // sum of the weights
-	begun   [manyUncommitted]time.Time // a ring with the last submissions
-	first   int                        // index of the earliest time in begun
+	running atomic.Int64                // sum of the weights
+	begun   [manyUncommitted]submission // a ring with the last ones
+	first   int                         // index of the earliest in begun
+}
+
+type submission struct {
+	begunAt time.Time
+	bytes   int
 }
 
 // begin counts a submission with so many bytes as running, until end is called.
 func (w *work) begin(now time.Time, bytes int) (end func()) {
-	w.begun[w.first] = now
+	w.begun[w.first] = submission{now, bytes}
 	w.first = (w.first + 1) % len(w.begun)
 
 	weight := int64(min(max(bytes, groupBytes/smallPerLarge), groupBytes))
@@ -40,11 +50,31 @@ func (w *work) begin(now time.Time, bytes int) (end func()) {
 	return func() { w.running.Add(-weight) }
 }
 
-// isMuch reports whether much work is under way, given the pool's bytes and the arrival of its oldest transaction.
+// isMuch reports whether much work is under way, given the number of pending transactions and the arrival of the oldest.
 func (w *work) isMuch(now time.Time, pending int, oldest time.Time) bool {
-	hasManyRunning := w.running.Load() >= manyRunning*groupBytes
-	hasManyUncommitted := pending > 0 && w.begun[w.first].After(oldest) // blocks take the oldest transactions first
-	commitsSlowly := now.Sub(oldest) >= uncommittedAge
-	hasBacklog := pending >= backlogBytes && now.Sub(oldest) >= backlogAge
-	return hasManyRunning || (hasManyUncommitted && commitsSlowly) || hasBacklog
+	if w.running.Load() >= manyRunning*groupBytes {
+		return true
+	}
+
+	age := now.Sub(oldest)
+	commitsPromptly := pending == 0 || age < uncommittedAge
+	if commitsPromptly {
+		return false
+	}
+
+	uncommitted, bytes := w.begunAfter(oldest) // blocks take the oldest transactions first
+	hasBacklog := age >= backlogAge && (pending >= backlogTxs || bytes >= backlogBytes)
+	return uncommitted == manyUncommitted || hasBacklog
+}
+
+// begunAfter returns how many of the last submissions have begun after a time, and their size. Refused ones count too, since
+// they cost almost as much.
+func (w *work) begunAfter(t time.Time) (count, bytes int) {
+	for _, s := range w.begun {
+		if s.begunAt.After(t) {
+			count++
+			bytes += s.bytes
+		}
+	}
+	return count, bytes
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// IsProcessorBusy yields the processor once, and reports whether goroutines still wait for one.
+// IsProcessorBusy yields the processor once, and reports whether goroutines still wait for one, in Go's queues or in the kernel's.
 func IsProcessorBusy() bool {
 	before := time.Now()
 	runtime.Gosched()
@@ -16,7 +16,9 @@ func IsProcessorBusy() bool {
 		return false
 	}
 
-	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
-	metrics.Read(runnable)
-	return runnable[0].Value.Uint64() > 0
+	goroutines := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}, {Name: "/sched/goroutines/running:goroutines"}}
+	metrics.Read(goroutines)
+	runnable, running := goroutines[0].Value.Uint64(), goroutines[1].Value.Uint64()
+
+	return runnable > 0 || machine.holdsBack(time.Now(), int(running))
 }

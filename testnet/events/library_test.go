@@ -41,6 +41,7 @@ var knownLimits = map[string][]seeds.Bound{
 	"cut-wide":          {seeds.Rejoin.AtMost(11_000, 19_000)},
 	"firewall-overload": {seeds.NewLeaders.AtMost(2, 4)},
 	"loss-large":        {seeds.Refused.AtMost(0, 1000)},
+	"slow-links-burst":  {seeds.AllP99.AtMost(72_000, 120_000), seeds.Refused.AtMost(130, 160)},
 	"sparse-narrow":     {seeds.NewLeaders.AtMost(4, 8)},
 }
 

@@ -16,6 +16,7 @@ type Figure struct {
 var (
 	OwnP50         = Figure{"the own p50", func(r outcome.Row) outcome.Figure { return r.Txs.OwnP50 }}
 	AllP50         = Figure{"the p50 at all peers", func(r outcome.Row) outcome.Figure { return r.Txs.AllP50 }}
+	AllP99         = Figure{"the p99 at all peers", func(r outcome.Row) outcome.Figure { return r.Txs.AllP99 }}
 	CommittedBits  = Figure{"the committed bits a second", func(r outcome.Row) outcome.Figure { return r.Txs.CommittedBits }}
 	CommittedShare = Figure{"the committed share of the link", func(r outcome.Row) outcome.Figure { return r.Txs.CommittedShare }}
 	Refused        = Figure{"the refused transactions", func(r outcome.Row) outcome.Figure { return outcome.Figure(r.Txs.Refused) }}

@@ -83,7 +83,7 @@ func TestLargeLives(t *testing.T) {
 		Seeds: []uint64{
 			6, 8, 9, 12, 13, 31, 61,
 			27,   // the orderers have to find each other without their bootstrap peer
-			17,   // a backlog fills a small disk
+			18,   // a backlog fills a small disk, whose peer then restarts
 			689,  // ends with a wiped orderer, which always needs a marker
 			130,  // the only state is put back after a failed restore
 			760,  // two peers join while the only orderer is wrong

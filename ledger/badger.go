@@ -440,6 +440,9 @@ func corruptError(name string, err error) error {
 	if dir, file := filepath.Split(name); isSpanName(file) { // the remedy concerns the whole ledger
 		name, err = filepath.Clean(dir), fmt.Errorf("%s: %w", file, err)
 	}
+	if errors.Is(err, errNoSpace) {
+		return fmt.Errorf("ledger %s: %w", name, err)
+	}
 	if remedy := systemRemedy(err); remedy != "" {
 		return fmt.Errorf("ledger %s: %w: this is no damage to the data: %s", name, err, remedy)
 	}

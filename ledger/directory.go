@@ -197,6 +197,9 @@ func (d *directory) open(first uint64, newest bool) (store, error) {
 		}
 	}
 	s, err := open(d.path(first), d.rules, d.logger)
+	if !newest && d.lacksSpace != nil && errors.Is(err, errNoSpace) { // it was not closed cleanly either
+		s, err = d.openWithoutSpace(d.path(first), d.rules, d.logger)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ import (
 // Badger needs some space to open a store for writing, and pruning has to write: it carries the closing blocks. So without that space,
 // pruning takes these steps:
 //
-//  1. The newest store is opened as a copy in the temporary directory, from which the ledger chooses its new base.
+//  1. The stores that Badger would write to are opened as copies in the temporary directory. The ledger then chooses its new base.
 //  2. An empty file records that height.
 //  3. The files below it are deleted, except those with closing blocks.
 //  4. The store is opened for writing, and pruning goes on as usual. After a crash, the next Open does that.
@@ -111,7 +111,8 @@ func (l *Ledger) pruneWithoutSpace(before uint64) error {
 		return err
 	}
 
-	// The space of a file is not free while Badger has it mapped.
+	// The space of a file is not free while Badger has it mapped. A read would open its store again.
+	l.warmUp.stop()
 	for _, s := range l.db.spans.list() {
 		if err := s.close(nil); err != nil {
 			return err

@@ -333,3 +333,41 @@ func TestLargeInterruptedPruningOfAFullDiskIsCompleted(t *testing.T) {
 	}
 	wantPruned(t, c, Config{Dir: cfg.Dir, Genesis: c.genesis})
 }
+
+// A peer has begun a span since its start, so both are open for writing when the full disk ends it.
+func TestLargeFullDiskIsPrunedWithTwoUncleanSpans(t *testing.T) {
+	disk, here := inOwnNamespace(t)
+	if !here {
+		return
+	}
+	valueLogFileSize, minSpanBytes, sizeInterval = 4<<20, 8<<20, 1
+	c, written := newChain(t, genesis.Limits{MaxLifetime: 50}), t.TempDir()
+	l := c.open(written)
+	l.SetKeep(Keep{Blocks: 1000})
+	for range 80 {
+		c.append(l, c.next(30, 60<<10))
+	}
+	if spans := len(l.db.spans.list()); spans != 2 {
+		t.Fatalf("the ledger has %d spans", spans)
+	}
+
+	cfg := Config{Dir: filepath.Join(disk, "ledger"), Genesis: c.genesis, Keep: Keep{Blocks: 3}}
+	testkit.NoError(t, exec.Command("cp", "-a", written, cfg.Dir).Run())
+	fillDisk(t, disk, 10<<20)
+	wantPruned(t, c, cfg)
+}
+
+// A container's /dev/shm has 64 MiB by default.
+func TestLargeFullDiskIsPrunedWithASmallTemporaryDirectory(t *testing.T) {
+	disk, here := inOwnNamespace(t)
+	if !here {
+		return
+	}
+	small := t.TempDir()
+	testkit.NoError(t, syscall.Mount("tmpfs", small, "tmpfs", 0, "size=64m"))
+	defer syscall.Unmount(small, syscall.MNT_DETACH)
+
+	c, cfg := fullLedger(t, disk, 10<<20, true)
+	t.Setenv("TMPDIR", small)
+	wantPruned(t, c, cfg)
+}

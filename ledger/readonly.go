@@ -54,8 +54,9 @@ func openCopy(dir string, rules *chain.Rules, logger *slog.Logger, unlock func()
 	if err := badgerfiles.FillCopy(dir, copyDir, recovery.Closed()); err != nil {
 		return nil, fmt.Errorf("copying the logs of ledger %s to %s: %w: make room there, or name another place with TMPDIR", dir, copyDir, err)
 	}
-	s := &badgerStore{dir: copyDir, recovery: recovery, log: newBadgerLog(logger), release: release, commitSpace: commitSpace(rules.Limits), freeSpace: freeSpace}
-	if err := s.checkSpace(); err != nil && !recovery.Closed() { // only a recovery needs disk space
+	s := &badgerStore{dir: copyDir, recovery: recovery, log: newBadgerLog(logger), release: release, freeSpace: freeSpace}
+	recoverySpace := uint64(2 * max(memTableSize(rules.Limits), badgerfiles.WALMemTableSize(dir))) // for the tables of two memtables
+	if err := s.checkFree(recoverySpace); err != nil && !recovery.Closed() {
 		return nil, fmt.Errorf("reading ledger %s from copies of its logs: %w, or name another place with TMPDIR", dir, err)
 	}
 	o := badgerOptions(copyDir, rules.Limits, s.log)

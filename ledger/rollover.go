@@ -294,6 +294,9 @@ func (d *database) checkPrevious() error {
 		return d.corruptError("%s: %w", describeKey(parent), err)
 	}
 	got, err := previous.get(parent)
+	if errors.Is(err, errNoSpace) {
+		return err
+	}
 	if errors.Is(err, errNoKey) {
 		_, err := previous.get([]byte(keyTip))
 		isEmpty := errors.Is(err, errNoKey)

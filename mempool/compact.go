@@ -95,7 +95,7 @@ func (j *journal) sparsest() *segment {
 		size += s.size
 		live += s.live
 		isLast := i == len(j.segments)-1
-		if !isLast && (best == nil || s.liveFraction() < best.liveFraction()) {
+		if !isLast && j.canRelocate(s) && (best == nil || s.liveFraction() < best.liveFraction()) {
 			best = s
 		}
 	}
@@ -118,12 +118,17 @@ func (j *journal) mostWasteful() (best *segment, waste int64) {
 	for _, s := range j.segments {
 		unused := s.size - headSize - s.live
 		waste += unused
-		if unused > most && s.live <= maxWritesPerFreed*unused {
+		isWorthIt := s.live <= maxWritesPerFreed*unused
+		if unused > most && isWorthIt && j.canRelocate(s) {
 			best, most = s, unused
 		}
 	}
 	return best, waste
 }
+
+// canRelocate reports whether a segment's live records are few enough to be in memory and on the disk twice. Those of a segment that
+// a start could not split may be the whole backlog. The caller must hold mu.
+func (j *journal) canRelocate(s *segment) bool { return s.live <= 2*j.segmentBytes }
 
 // liveFraction returns the fraction of the segment's bytes that are live. The caller must hold journal.mu.
 func (s *segment) liveFraction() float64 { return float64(s.live) / float64(s.size) }

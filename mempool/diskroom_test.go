@@ -170,3 +170,29 @@ func TestCommittedTransactionsReturnTheirRoom(t *testing.T) {
 		p.Committed(t0, height+1, txs)
 	}
 }
+
+func TestCompactionDoesNotCopyASegmentThatWasNotSplit(t *testing.T) {
+	v := &volume{dir: t.TempDir(), size: 1 << 30}
+	p := v.open(t, 1<<30)
+	submitBacklog(t, p, 10)
+	testkit.NoError(t, p.Close())
+
+	hasFailed := false
+	failFirstCopy := func(step string, do func() error) error {
+		if step == "write" && !hasFailed {
+			hasFailed = true
+			return errDisk
+		}
+		return v.step(step, do)
+	}
+	v.size, v.peak = v.used(), 0
+	p = testkit.Must(open(Config{Journal: v.dir, SegmentBytes: smallSegment, DiskRoom: v.room}, failFirstCopy))
+	defer p.Close()
+
+	for height := uint64(1); len(p.Local()) > 0; height++ {
+		p.Committed(t0, height, p.Select(time.Time{}, height, 3, 1<<20, 1<<20))
+	}
+	if extra := v.peak - v.size; extra > 3*smallSegment {
+		t.Errorf("compaction has taken %d bytes", extra)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/genesis"
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
@@ -106,5 +107,33 @@ func TestLargeLeaderCannotCensorABacklog(t *testing.T) {
 		}
 		t.Logf("committed %v after the first connection", took)
 		testkit.MedianAtMost(t, "time to commit", took, 6*time.Second)
+	})
+}
+
+// A member accepts 24 MB during an outage. Six blocks hold that, and the window of a backlog begins at a quarter of one.
+func TestLargeBacklogFillsSpacedBlocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const member = 2
+		solo := genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(nodeKey(0).Public())}
+		w := newNetworkConfigured(t, 3, solo, asItIs)
+		defer w.stop()
+		w.awaitReady()
+		w.commit(0, w.change(0, spaceBlocks(5*time.Second)), time.Minute)
+
+		w.disconnect(member)
+		time.Sleep(45 * time.Second) // virtual
+		c := w.sequenceAt(member, 60_000)
+		for range 40 {
+			c.send(10)
+		}
+
+		before := w.nodes[0].Tip().Height
+		w.partition.Store(nil)
+		took := c.await()
+		blocks := w.nodes[0].Tip().Height - before
+		t.Logf("%d transactions in %d blocks and %v", c.accepted, blocks, took)
+		if blocks > 13 || c.accepted < 300 {
+			t.Errorf("%d transactions have taken %d blocks, want at least 300 in at most 13", c.accepted, blocks)
+		}
 	})
 }

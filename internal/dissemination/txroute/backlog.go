@@ -16,7 +16,7 @@ import (
 const (
 	// meshWait is how long a backlog waits for the other neighbours after the first orderer has become reachable.
 	meshWait = time.Second
-	// routedWindow and slicedWindow are how many bytes of a backlog may wait for their block: the throttle's initial windows.
+	// routedWindow and slicedWindow are how many bytes of a backlog may wait for their block at first: the throttle's initial windows.
 	routedWindow = 1 << 20
 	slicedWindow = 3 << 20
 )
@@ -29,6 +29,7 @@ type backlog struct {
 
 	window      []departure // those that have left in the last maxTimeout, oldest first
 	windowBytes int
+	lastBlock   int // the bytes that the last block has taken from the window
 
 	// A neighbour can make the backlog begin again, so only the first departure of a transaction postpones its repair.
 	firstLeft  map[block.ID]time.Time
@@ -39,6 +40,10 @@ type departure struct {
 	tx *block.Tx
 	at time.Time
 }
+
+// windowCost returns the bytes that a transaction takes of the window. Pools also limit the number of transactions, and what a small
+// pool refuses waits for the repairs.
+func windowCost(t *block.Tx) int { return max(t.Size(), 1<<10) }
 
 // beginBacklog sends the pending transactions again, in place of those that have not left yet.
 func (c *Core) beginBacklog(now time.Time, pending []*block.Tx) {
@@ -89,6 +94,9 @@ func (c *Core) backlogHasRoom() bool {
 	if c.canSlice() {
 		limit = slicedWindow
 	}
+
+	// If blocks are rare, as with min_block_interval, each takes the whole window. That then grows until the blocks are full.
+	limit = max(limit, 2*c.backlog.lastBlock)
 	return c.batcher.Bytes() < txs.BatchBytes && c.backlog.windowBytes < limit
 }
 
@@ -102,7 +110,7 @@ func (c *Core) feedBacklog(now time.Time) {
 
 	// Those that are overdue are left to the repairs, and must not hold back the rest for ever.
 	for len(b.window) > 0 && now.Sub(b.window[0].at) >= maxTimeout {
-		b.windowBytes -= b.window[0].tx.Size()
+		b.windowBytes -= windowCost(b.window[0].tx)
 		b.window = b.window[1:]
 	}
 
@@ -112,7 +120,7 @@ func (c *Core) feedBacklog(now time.Time) {
 		b.unsent = b.unsent[1:]
 		if c.release(now, t) {
 			b.window = append(b.window, departure{t, now})
-			b.windowBytes += t.Size()
+			b.windowBytes += windowCost(t)
 		}
 	}
 
@@ -142,6 +150,14 @@ func (c *Core) release(now time.Time, t *block.Tx) bool {
 	return true
 }
 
+// onBacklogBlock continues the backlog after a block with some of its transactions.
+func (c *Core) onBacklogBlock(now time.Time) {
+	before := c.backlog.windowBytes
+	c.pruneBacklog()
+	c.backlog.lastBlock = before - c.backlog.windowBytes
+	c.feedBacklog(now)
+}
+
 func (b *backlog) hasLeft(t *block.Tx) bool {
 	_, ok := b.firstLeft[t.ID()]
 	return ok
@@ -153,7 +169,7 @@ func (c *Core) pruneBacklog() {
 	b.window = slices.DeleteFunc(b.window, func(d departure) bool { return c.retries.isCommitted(d.tx) })
 	b.windowBytes = 0
 	for _, d := range b.window {
-		b.windowBytes += d.tx.Size()
+		b.windowBytes += windowCost(d.tx)
 	}
 
 	maps.DeleteFunc(b.firstLeft, func(id block.ID, _ time.Time) bool { return !c.retries.watched[id] })

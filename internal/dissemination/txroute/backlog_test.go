@@ -106,6 +106,31 @@ func TestCommitsClockABacklog(t *testing.T) {
 	}
 }
 
+func TestWindowOfABacklogGrowsWhileBlocksTakeAllOfIt(t *testing.T) {
+	const window = slicedWindow/backlogTxBytes + 1
+	o := newCutOffOrigin(4 * window)
+	o.connect(meshNeighbours)
+	o.run(time.Second)
+
+	o.commit(window)
+	if o.run(time.Second); o.Stats().Sliced != 3*window {
+		t.Errorf("%d transactions have left after a block of %d", o.Stats().Sliced, window)
+	}
+}
+
+func TestWindowOfABacklogFitsTheSmallestPools(t *testing.T) {
+	o := newCutOffOrigin(0)
+	for range 10_000 {
+		o.submit(10)
+	}
+	o.Effects()
+	o.connect(meshNeighbours)
+
+	if o.run(time.Second); o.Stats().Sliced != slicedWindow>>10 {
+		t.Errorf("%d small transactions leave without a block, want %d", o.Stats().Sliced, slicedWindow>>10)
+	}
+}
+
 func TestBacklogOmitsWhatHasLeftThePool(t *testing.T) {
 	const window = slicedWindow/backlogTxBytes + 1
 	o := newCutOffOrigin(2 * window)

@@ -50,6 +50,7 @@ type podContainer struct {
 type podVolume struct {
 	Name                  string
 	PersistentVolumeClaim struct{ ClaimName string }
+	EmptyDir              *struct{}
 	Secret                struct {
 		SecretName  string
 		DefaultMode os.FileMode
@@ -153,6 +154,9 @@ func (k *kubelet) volume(t *testing.T, v podVolume, group int) string {
 	if claim != "" {
 		k.claims[claim] = dir
 		must(t, os.Mkdir(filepath.Join(dir, "lost+found"), 0o770))
+		return dir
+	}
+	if v.EmptyDir != nil {
 		return dir
 	}
 	must(t, os.Mkdir(filepath.Join(dir, "..data"), 0o755))

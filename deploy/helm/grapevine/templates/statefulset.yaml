@@ -102,10 +102,13 @@ spec:
           {{- end }}
           volumeMounts:
             - {name: home, mountPath: /var/lib/grapevine}
+            - {name: tmp, mountPath: /tmp} # to prune when the home's volume is full
             {{- range $volume, $_ := $secrets }}
             - {name: {{ $volume }}, mountPath: /api/{{ $volume }}, readOnly: true} # no subPath, so that updates arrive
             {{- end }}
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: keys
           secret:
             secretName: {{ .Values.network.existingSecret | quote }}

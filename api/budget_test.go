@@ -223,8 +223,10 @@ func TestMemoryLimitMakesNoRequestImpossible(t *testing.T) {
 	from := netip.MustParseAddr("192.0.2.1")
 	large, other := l.open(from), l.open(from)
 
-	if !large.tryAcquire(maxRequestMemory/4) || !large.tryAcquire(maxRequestMemory/4) {
-		t.Fatal("a request that fits without a memory limit is refused")
+	for range 2 {
+		if !large.tryAcquire(maxRequestMemory / 4) {
+			t.Fatal("a request that fits without a memory limit is refused")
+		}
 	}
 	if large.tryAcquire(1) || other.tryAcquire(1) {
 		t.Error("the address gets more than its maximum")

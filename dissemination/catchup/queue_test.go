@@ -67,6 +67,8 @@ func TestReturningMemberWaitsOnlyBehindNeighboursThatKeepPace(t *testing.T) {
 		"neighbours that are stuck": {returning{self: "d"}, gapTimeout, gapTimeout},
 		"silent neighbours":         {returning{self: "d", pace: 2, isSilent: true}, gapTimeout, gapTimeout},
 		"neighbours at half pace":   {returning{self: "d", pace: 0.5}, 3 * time.Second, 2 * gapTimeout},
+		"nearly at full pace":       {returning{self: "d", pace: 0.8}, gapTimeout, 9 * time.Second},
+		"neighbours at full pace":   {returning{self: "d", pace: 1}, gapTimeout, maxQueueing},
 		"a change of the leader":    {returning{self: "d", pace: 0.7, pause: 1500 * time.Millisecond}, 3500 * time.Millisecond, maxQueueing / 2},
 		"neighbours that gain":      {returning{self: "d", pace: 2}, maxQueueing, maxQueueing},
 	} {

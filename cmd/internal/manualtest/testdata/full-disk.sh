@@ -13,7 +13,12 @@ ready alice
 commit alice
 
 fallocate -l $(($(df --output=avail -B1 alice | tail -1) - 60 * 1024 * 1024)) alice/filler
-peer tx submit last || true # the peer may exit before it answers
+if peer tx submit refused --timeout 1s >refusal.txt 2>&1; then exit 1; fi
+grep 'disk is too full' refusal.txt
+grep 'the disk is nearly full' alice.log
+
+# A change of the rules is never refused for its size, and so brings a block. The peer may exit before it answers.
+peer chain propose --set max_block_txs=5000 --key alice-administrator.key --submit || true
 if wait "${pid[alice]}"; then exit 1; fi
 unset 'pid[alice]'
 grep 'MiB are free below alice/ledger, and writing needs 64: make room and start again' alice.log

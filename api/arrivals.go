@@ -110,15 +110,26 @@ func distinct(ids []block.ID) (out []block.ID) {
 func LocalArrival(self string, a arrival.Accepted) *apipb.Arrival {
 	v := NewArrival(a)
 	v.PeerId = self
-	v.Block = &apipb.ArrivedBlock{Time: timeView(a.At.Add(-a.Latency)), Txs: uint32(a.Txs), Bytes: uint32(a.Bytes)}
+	v.Block = &apipb.ArrivedBlock{Time: timeView(a.At.Add(-a.Latency)), Txs: uint32(a.Txs), Bytes: uint32(a.Bytes), Producer: string(a.Producer)}
 	return v
 }
 
 // NewArrival returns a block's arrival, without the fields that only LocalArrival sets.
 func NewArrival(a arrival.Accepted) *apipb.Arrival {
-	return &apipb.Arrival{
+	v := &apipb.Arrival{
 		Height: a.Height, Id: a.ID.String()[:shortIDDigits], Via: a.Via.String(), From: string(a.From), Hop: uint32(a.Hop), Latency: a.Latency.Nanoseconds(),
 	}
+	v.Arrived, v.Newcomer = detailsView(a)
+	return v
+}
+
+// detailsView returns the fields arrived and newcomer, or nil if they are unknown.
+func detailsView(a arrival.Accepted) (arrived *int64, newcomer *bool) {
+	after, isKnown := a.Arrived()
+	if !isKnown {
+		return nil, nil
+	}
+	return new(after.Nanoseconds()), new(a.Newcomer)
 }
 
 // WatchArrivals implements apipbconnect.NodeHandler.

@@ -84,13 +84,17 @@ func bodyView(b *block.Block, seal *block.Seal, d detail) *apipb.Body {
 }
 
 func factView(f arrival.Accepted) *apipb.Fact {
+	arrived, newcomer := detailsView(f)
 	return &apipb.Fact{
 		Via:        f.Via.String(),
 		From:       string(f.From),
 		Hop:        uint32(f.Hop),
 		Latency:    f.Latency.Nanoseconds(),
 		Missing:    uint32(f.Missing),
-		Duplicates: f.Duplicates(),
+		Waste:      f.Waste(),
+		Duplicates: f.Waste(),
+		Arrived:    arrived,
+		Newcomer:   newcomer,
 		Accepted:   timeView(f.At),
 		ShardsIn:   uint32(f.ShardsIn),
 		ShardsFrom: uint32(f.ShardsFrom),

@@ -16,6 +16,7 @@ import (
 	"grapevine/internal/dissemination/txroute"
 	"grapevine/ledger"
 	"grapevine/p2p"
+	"grapevine/p2p/wire"
 )
 
 // errHeightTaken means that there is already a block at the height: the proposed block or another one.
@@ -391,7 +392,12 @@ func (l *loop) rejectAbove(now time.Time, tip block.Tip) {
 
 // createdAt returns the time at which a block was created, converted to this machine's clock.
 func (e *env) createdAt(b *block.Block) time.Time {
-	return b.Time().Add(-e.cfg.Host.ClockOffset(p2p.PeerIDFromKey(b.Producer)))
+	return e.localTime(b.Time(), p2p.PeerIDFromKey(b.Producer))
+}
+
+// localTime converts a time by a peer's clock to this machine's clock.
+func (e *env) localTime(t time.Time, peer wire.PeerID) time.Time {
+	return t.Add(-e.cfg.Host.ClockOffset(peer))
 }
 
 // handleAccepted records and reports a block that the ledger has checked, and has not stored yet.
@@ -407,7 +413,8 @@ func (l *loop) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Tim
 		l.core.SetPath(p, l.cfg.Host.Path(p))
 	}
 
-	createdAt := l.createdAt(b)
+	producer := p2p.PeerIDFromKey(b.Producer)
+	createdAt := l.localTime(b.Time(), producer)
 	facts := l.core.Accepted(now, b.Header.Tip())
 	l.finality.Accepted(b.Tip(), b.Producer)
 	l.updatePacing(now)
@@ -420,6 +427,9 @@ func (l *loop) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Tim
 		Latency: acceptedAt.Sub(createdAt),
 		At:      acceptedAt,
 		Facts:   facts,
+
+		Producer: producer,
+		Newcomer: createdAt.Before(l.cfg.JoinedAt),
 	}
 	l.core.ReportArrival(now, a)
 	l.metrics.accepted(a)

@@ -63,8 +63,8 @@ func TestDuplicateBytesAreCounted(t *testing.T) {
 		d.receive("b", &message.FetchReply{RequestID: 99, Block: b.ID(), Indexes: []uint32{1}, Txs: txs[1:2]})
 		d.receive("a", &message.FetchReply{RequestID: f.RequestID, Block: b.ID(), Indexes: []uint32{3}, Txs: txs[3:]})
 		fact := <-d.accepted
-		if want := 4 * txs[0].Size(); fact.DuplicateBytes != want || fact.Bytes != want || fact.Duplicates() != 1 {
-			t.Errorf("%d duplicate bytes for a block of %d, %.2f bodies: want %d, one body", fact.DuplicateBytes, fact.Bytes, fact.Duplicates(), want)
+		if want := 4 * txs[0].Size(); fact.DuplicateBytes != want || fact.Bytes != want || fact.Waste() != 1 {
+			t.Errorf("%d duplicate bytes for a block of %d, %.2f bodies: want %d, one body", fact.DuplicateBytes, fact.Bytes, fact.Waste(), want)
 		}
 	})
 }

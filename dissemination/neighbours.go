@@ -119,6 +119,9 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	if hello.VersionHigh >= p2p.VersionObserve {
 		l.core.SupportsObserve(now, p)
 	}
+	if hello.VersionHigh >= p2p.VersionArrivalDetails {
+		l.core.SupportsArrivalDetails(p)
+	}
 	if hello.VersionHigh >= p2p.VersionBFT {
 		l.core.SupportsForests(now, p)
 	}

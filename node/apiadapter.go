@@ -68,6 +68,9 @@ func (n *Node) onReported(list []arrival.Reported, pooled []arrival.Pooled) {
 		views[i] = api.NewArrival(r.Accepted)
 		views[i].PeerId = string(r.Peer)
 		views[i].Reporter = string(r.Reporter)
+		if arrived, isKnown := r.Arrived(); isKnown {
+			views[i].Arrived, views[i].Newcomer = new(arrived.Nanoseconds()), new(r.Newcomer)
+		}
 	}
 	if len(views) > 0 {
 		n.arrivals.Add(views...)

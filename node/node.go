@@ -87,6 +87,7 @@ type Node struct {
 	cancelRun       context.CancelFunc // ends Run
 	runContext      context.Context    // cancelled by cancelRun
 	closers         []func() error     // close the opened parts; called in reverse order
+	joinedAt        time.Time          // the time of this start if it is the first one; otherwise zero
 	closed          chan struct{}      // closed when all parts are closed
 }
 
@@ -308,7 +309,9 @@ func (n *Node) openDriver() error {
 
 	protocol := n.cfg.Protocol
 	protocol.FullMeshMax = cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)
+	n.joinedAt = joinedAt(n.cfg.Dir, n.view.started)
 	n.driver = dissemination.New(dissemination.Config{
+		JoinedAt:  n.joinedAt,
 		Self:      n.host.ID(),
 		Key:       n.cfg.Key,
 		Ledger:    n.ledger,

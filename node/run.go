@@ -78,7 +78,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.cfg.Logger.Info(logline.NodeStarted,
 		"peer", n.host.ID(), "network", n.cfg.Genesis.ChainID, "genesis", n.cfg.Genesis.ID(),
 		"height", n.ledger.Tip().Height, "orderer", n.isOrderer(), "mode", n.cfg.Protocol.Fresh.Mode,
-		"addrs", n.host.Addrs(), "api", n.APIAddr(), "log_gossip", n.cfg.LogGossip)
+		"addrs", n.host.Addrs(), "api", n.APIAddr(), "log_gossip", n.cfg.LogGossip, joinedAttr(n.joinedAt))
 	if !n.host.HasPeersToDial() && !n.isOrderer() {
 		n.cfg.Logger.Warn("no bootstrap peers: this peer connects to no other peer by itself, and is alone until another peer connects to it; set the address of a peer with --bootstrap, or use --mdns if other peers are on the same link")
 	}

@@ -19,7 +19,7 @@ import (
 // The protocol versions that this software speaks.
 const (
 	versionLow  = 10
-	versionHigh = VersionPredecessors
+	versionHigh = VersionArrivalDetails
 )
 
 // VersionObserve is the lowest protocol version with message.Observe and message.Arrivals.
@@ -67,6 +67,9 @@ const VersionBlockRules = 21
 // VersionPredecessors is the lowest protocol version of peers that read the predecessors of transactions, signed
 // manifests, and all fields of message.Relaying.
 const VersionPredecessors = 22
+
+// VersionArrivalDetails is the lowest protocol version of peers that read the details in message.Arrivals.
+const VersionArrivalDetails = 23
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.

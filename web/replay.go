@@ -50,6 +50,8 @@ type Peer struct {
 	Name  string       `json:"name"`
 	Away  [][2]float64 `json:"away"`            // the periods in which the peer did not run or was cut off: start and end in milliseconds
 	Joins float64      `json:"joins,omitempty"` // when it became a member, in milliseconds; 0: it was one from the start
+	// Unlogged has the ranges of heights, first and last, of which the recording cannot say whether they have reached the peer.
+	Unlogged [][2]uint64 `json:"unlogged,omitempty"`
 }
 
 // Block is a block of a recorded network.
@@ -59,25 +61,33 @@ type Block struct {
 	At     float64 `json:"at"`  // time of creation in milliseconds
 	Txs    int     `json:"txs"` // number of transactions; 0: unknown
 	Bytes  int     `json:"bytes"`
+	// Producer is the index of the block's producer in Run.Peers. If it is nil, the page takes the first peer whose way is "own".
+	Producer *int `json:"producer,omitempty"`
 }
 
 // Ways has the ways in which a block can arrive at a peer, in the order in which the page shows them.
 var Ways = []string{"own", "push", "shards", "pull", "catch-up"}
 
 // Arrival is the arrival of a block at a peer that accepted the block. To keep the file small, an arrival is encoded as a
-// list of six numbers, in the order of the fields.
+// list of numbers, in the order of the fields. The list ends after the last field that is set.
 type Arrival struct {
 	Block int           // index of the block in Run.Blocks
 	Peer  int           // index of the peer in Run.Peers
-	Way   string        // one of Ways; encoded as its index in Ways
+	Way   string        // one of Ways; encoded as its index in Ways, or as -1 if it is unknown
 	From  int           // index of the peer that sent the block; -1: none or unknown
 	Hop   int           // number of peers that relayed the block; -1: unknown
-	After time.Duration // time since the creation of the block; encoded in microseconds
+	After time.Duration // time from the creation of the block until it was final at the peer; encoded in microseconds
+	// Arrived is the time from the creation of the block until the peer had all of it; nil: unknown. It is encoded in microseconds.
+	Arrived *time.Duration
 }
 
 // MarshalJSON implements json.Marshaler.
 func (a Arrival) MarshalJSON() ([]byte, error) {
-	return fmt.Appendf(nil, "[%d,%d,%d,%d,%d,%d]", a.Block, a.Peer, slices.Index(Ways, a.Way), a.From, a.Hop, a.After.Microseconds()), nil
+	list := fmt.Appendf(nil, "[%d,%d,%d,%d,%d,%d", a.Block, a.Peer, slices.Index(Ways, a.Way), a.From, a.Hop, a.After.Microseconds())
+	if a.Arrived != nil {
+		list = fmt.Appendf(list, ",%d", a.Arrived.Microseconds())
+	}
+	return append(list, ']'), nil
 }
 
 // Write writes the recording as an HTML file. The file contains all scripts, styles and data. Its Content-Security-Policy

@@ -2450,16 +2450,19 @@ func (x *Body) GetAppHash() string {
 // its "block accepted" log line.
 type Fact struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Via           string                 `protobuf:"bytes,1,opt,name=via,proto3" json:"via,omitempty"`                                   // push, shards, pull, catch-up or own
+	Via           string                 `protobuf:"bytes,1,opt,name=via,proto3" json:"via,omitempty"`                                   // push, shards, pull, catch-up or own; empty: not known
 	From          string                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`                                 // the peer it came from
 	Hop           uint32                 `protobuf:"varint,3,opt,name=hop,proto3" json:"hop,omitempty"`                                  // peers it passed through
 	Latency       int64                  `protobuf:"varint,4,opt,name=latency,proto3" json:"latency,omitempty"`                          // nanoseconds from the header's time to acceptance
 	Missing       uint32                 `protobuf:"varint,5,opt,name=missing,proto3" json:"missing,omitempty"`                          // transactions that had to be fetched
-	Duplicates    float64                `protobuf:"fixed64,6,opt,name=duplicates,proto3" json:"duplicates,omitempty"`                   // bodies' worth of its transactions that came again
+	Duplicates    float64                `protobuf:"fixed64,6,opt,name=duplicates,proto3" json:"duplicates,omitempty"`                   // deprecated: the former name of waste
 	Accepted      string                 `protobuf:"bytes,7,opt,name=accepted,proto3" json:"accepted,omitempty"`                         // when, by this node's clock
 	ShardsIn      uint32                 `protobuf:"varint,8,opt,name=shards_in,json=shardsIn,proto3" json:"shards_in,omitempty"`        // of a coded block, that brought something new
 	ShardsFrom    uint32                 `protobuf:"varint,9,opt,name=shards_from,json=shardsFrom,proto3" json:"shards_from,omitempty"`  // from how many peers they came
 	ShardsVain    uint32                 `protobuf:"varint,10,opt,name=shards_vain,json=shardsVain,proto3" json:"shards_vain,omitempty"` // bytes of shards that came in vain
+	Arrived       *int64                 `protobuf:"varint,11,opt,name=arrived,proto3,oneof" json:"arrived,omitempty"`                   // as in Arrival
+	Newcomer      *bool                  `protobuf:"varint,12,opt,name=newcomer,proto3,oneof" json:"newcomer,omitempty"`                 // as in Arrival
+	Waste         float64                `protobuf:"fixed64,13,opt,name=waste,proto3" json:"waste,omitempty"`                            // bytes of transactions and shards that came in vain, for each byte of the body
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2560,6 +2563,27 @@ func (x *Fact) GetShardsFrom() uint32 {
 func (x *Fact) GetShardsVain() uint32 {
 	if x != nil {
 		return x.ShardsVain
+	}
+	return 0
+}
+
+func (x *Fact) GetArrived() int64 {
+	if x != nil && x.Arrived != nil {
+		return *x.Arrived
+	}
+	return 0
+}
+
+func (x *Fact) GetNewcomer() bool {
+	if x != nil && x.Newcomer != nil {
+		return *x.Newcomer
+	}
+	return false
+}
+
+func (x *Fact) GetWaste() float64 {
+	if x != nil {
+		return x.Waste
 	}
 	return 0
 }
@@ -3711,11 +3735,13 @@ type Arrival struct {
 	Reporter      string                 `protobuf:"bytes,2,opt,name=reporter,proto3" json:"reporter,omitempty"`           // who told this node: the peer itself, or a neighbour that passes it on; empty: it is this node's own
 	Height        uint64                 `protobuf:"varint,3,opt,name=height,proto3" json:"height,omitempty"`              // of the block
 	Id            string                 `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`                       // the first 16 digits of the block's ID
-	Via           string                 `protobuf:"bytes,5,opt,name=via,proto3" json:"via,omitempty"`                     // push, shards, pull, catch-up or own
+	Via           string                 `protobuf:"bytes,5,opt,name=via,proto3" json:"via,omitempty"`                     // push, shards, pull, catch-up or own; empty: not known
 	From          string                 `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`                   // the peer that it came from; empty: nobody, or not known
 	Hop           uint32                 `protobuf:"varint,7,opt,name=hop,proto3" json:"hop,omitempty"`                    // peers it passed through
 	Latency       int64                  `protobuf:"varint,8,opt,name=latency,proto3" json:"latency,omitempty"`            // nanoseconds from the block's time to its acceptance
 	Block         *ArrivedBlock          `protobuf:"bytes,9,opt,name=block,proto3" json:"block,omitempty"`                 // in this node's own arrivals
+	Arrived       *int64                 `protobuf:"varint,10,opt,name=arrived,proto3,oneof" json:"arrived,omitempty"`     // nanoseconds from the block's time until the peer had all of it, final or not; unset: not known
+	Newcomer      *bool                  `protobuf:"varint,11,opt,name=newcomer,proto3,oneof" json:"newcomer,omitempty"`   // the block was made before the peer first started; unset: not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3813,12 +3839,27 @@ func (x *Arrival) GetBlock() *ArrivedBlock {
 	return nil
 }
 
+func (x *Arrival) GetArrived() int64 {
+	if x != nil && x.Arrived != nil {
+		return *x.Arrived
+	}
+	return 0
+}
+
+func (x *Arrival) GetNewcomer() bool {
+	if x != nil && x.Newcomer != nil {
+		return *x.Newcomer
+	}
+	return false
+}
+
 // ArrivedBlock is what a header says for those who watch blocks.
 type ArrivedBlock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Time          string                 `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"` // when it was made, by this node's clock
 	Txs           uint32                 `protobuf:"varint,2,opt,name=txs,proto3" json:"txs,omitempty"`
-	Bytes         uint32                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"` // of the body
+	Bytes         uint32                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`      // of the body
+	Producer      string                 `protobuf:"bytes,4,opt,name=producer,proto3" json:"producer,omitempty"` // peer ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3872,6 +3913,13 @@ func (x *ArrivedBlock) GetBytes() uint32 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *ArrivedBlock) GetProducer() string {
+	if x != nil {
+		return x.Producer
+	}
+	return ""
 }
 
 type GetStatusRequest struct {
@@ -6008,7 +6056,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\bapp_hash\x18\x06 \x01(\tH\x02R\aappHash\x88\x01\x01B\x06\n" +
 	"\x04_rawB\a\n" +
 	"\x05_sealB\v\n" +
-	"\t_app_hash\"\x8d\x02\n" +
+	"\t_app_hash\"\xfc\x02\n" +
 	"\x04Fact\x12\x10\n" +
 	"\x03via\x18\x01 \x01(\tR\x03via\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x10\n" +
@@ -6024,7 +6072,13 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"shardsFrom\x12\x1f\n" +
 	"\vshards_vain\x18\n" +
 	" \x01(\rR\n" +
-	"shardsVain\"\x13\n" +
+	"shardsVain\x12\x1d\n" +
+	"\aarrived\x18\v \x01(\x03H\x00R\aarrived\x88\x01\x01\x12\x1f\n" +
+	"\bnewcomer\x18\f \x01(\bH\x01R\bnewcomer\x88\x01\x01\x12\x14\n" +
+	"\x05waste\x18\r \x01(\x01R\x05wasteB\n" +
+	"\n" +
+	"\b_arrivedB\v\n" +
+	"\t_newcomer\"\x13\n" +
 	"\x11GetMembersRequest\"X\n" +
 	"\x12GetMembersResponse\x12.\n" +
 	"\amembers\x18\x01 \x03(\v2\x14.grapevine.v1.MemberR\amembers\x12\x12\n" +
@@ -6125,7 +6179,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x06Pooled\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x0e\n" +
-	"\x02at\x18\x03 \x01(\tR\x02at\"\xea\x01\n" +
+	"\x02at\x18\x03 \x01(\tR\x02at\"\xc3\x02\n" +
 	"\aArrival\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1a\n" +
 	"\breporter\x18\x02 \x01(\tR\breporter\x12\x16\n" +
@@ -6135,11 +6189,18 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x10\n" +
 	"\x03hop\x18\a \x01(\rR\x03hop\x12\x18\n" +
 	"\alatency\x18\b \x01(\x03R\alatency\x120\n" +
-	"\x05block\x18\t \x01(\v2\x1a.grapevine.v1.ArrivedBlockR\x05block\"J\n" +
+	"\x05block\x18\t \x01(\v2\x1a.grapevine.v1.ArrivedBlockR\x05block\x12\x1d\n" +
+	"\aarrived\x18\n" +
+	" \x01(\x03H\x00R\aarrived\x88\x01\x01\x12\x1f\n" +
+	"\bnewcomer\x18\v \x01(\bH\x01R\bnewcomer\x88\x01\x01B\n" +
+	"\n" +
+	"\b_arrivedB\v\n" +
+	"\t_newcomer\"f\n" +
 	"\fArrivedBlock\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x10\n" +
 	"\x03txs\x18\x02 \x01(\rR\x03txs\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\rR\x05bytes\"\x12\n" +
+	"\x05bytes\x18\x03 \x01(\rR\x05bytes\x12\x1a\n" +
+	"\bproducer\x18\x04 \x01(\tR\bproducer\"\x12\n" +
 	"\x10GetStatusRequest\"\xd6\b\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1a\n" +
@@ -6555,6 +6616,8 @@ func file_api_apipb_api_proto_init() {
 	file_api_apipb_api_proto_msgTypes[23].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[25].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[32].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[33].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

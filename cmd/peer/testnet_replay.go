@@ -58,7 +58,7 @@ func replay(n *local.Network, facts []report.Fact, actions []actionlog.Action) w
 		if !known {
 			from = -1 // the peer created the block, or the sender is unknown
 		}
-		run.Arrivals = append(run.Arrivals, web.Arrival{Block: last, Peer: f.Peer, Way: f.Via.String(), From: from, Hop: f.Hop, After: f.Latency})
+		run.Arrivals = append(run.Arrivals, web.Arrival{Block: last, Peer: f.Peer, Way: f.Via.String(), From: from, Hop: f.Hop, After: f.Latency, Arrived: f.Arrived})
 	}
 
 	timeline.Add(&run, shownActions(actions, facts))

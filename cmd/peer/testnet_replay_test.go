@@ -32,7 +32,7 @@ func TestReplayOfLogs(t *testing.T) {
 	if len(run.Blocks) != 2 || run.Blocks[1].Height != 2 || run.Blocks[1].At != 1000 || run.Blocks[1].Txs != 3 || run.Blocks[1].ID != (block.ID{2}).String() {
 		t.Errorf("blocks %+v", run.Blocks)
 	}
-	want := "[{0 0 own -1 0 2ms} {0 1 push 0 0 9ms} {0 3 push 0 0 10ms} {1 0 own -1 0 3ms} {1 2 push 0 0 8ms} {1 1 push 2 0 12ms}]"
+	want := "[{0 0 own -1 0 2ms <nil>} {0 1 push 0 0 9ms <nil>} {0 3 push 0 0 10ms <nil>} {1 0 own -1 0 3ms <nil>} {1 2 push 0 0 8ms <nil>} {1 1 push 2 0 12ms <nil>}]"
 	if got := fmt.Sprint(run.Arrivals); got != want {
 		t.Errorf("arrivals %s\nwant     %s", got, want)
 	}

@@ -33,7 +33,7 @@ func TestDuplicates(t *testing.T) {
 		again, bytes int
 		want         float64
 	}{{0, 0, 0}, {50, 1000, 0.05}, {1000, 3000, 0.33}, {2500, 1000, 2.5}} {
-		if got := (Accepted{Bytes: c.bytes, Facts: Facts{DuplicateBytes: c.again}}).Duplicates(); got != c.want {
+		if got := (Accepted{Bytes: c.bytes, Facts: Facts{DuplicateBytes: c.again}}).Waste(); got != c.want {
 			t.Errorf("%d bytes of a body of %d again are %v bodies, want %v", c.again, c.bytes, got, c.want)
 		}
 	}

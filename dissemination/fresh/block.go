@@ -25,6 +25,7 @@ type entry struct {
 	sources       []source      // neighbours that announced the block, in order of arrival, at most maxSources
 	txSet                       // the transactions that this peer has; invalid in stage FetchingIDs
 	prefill       prefill       // transactions included in this peer's announcement
+	isOwn         bool          // this peer spreads the block as its source, even if another orderer has produced it
 	relayed       bool          // this peer has relayed the announcement
 	pushed        bool          // this peer has sent it along the block's tree: see tree.go
 	isPrivate     bool          // see message.Private
@@ -117,15 +118,17 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 	e.announcer.push(now, b, "", sending)
 }
 
-// addOwn adds a complete block of this peer, in place of an announced copy. The neighbours that have requested it are
-// served.
+// addOwn adds a complete block of this peer's orderer, in place of an announced copy. The way by which that copy has
+// arrived is kept, and the neighbours that have requested it are served.
 func (e *Engine) addOwn(now time.Time, d message.Block) *entry {
 	old := e.blocks[d.ID]
 	e.above = slices.DeleteFunc(e.above, func(x *entry) bool { return x == old })
 
 	b := e.add(now, d)
+	b.isOwn = true
 	b.facts.Via = arrival.Own
 	if old != nil {
+		b.facts = old.facts
 		b.pending = old.pending
 	}
 	e.setComplete(b)

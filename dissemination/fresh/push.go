@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
@@ -49,7 +48,7 @@ func (a *announcer) push(now time.Time, b *entry, from wire.PeerID, sending Send
 	}
 
 	// 3. Decide how many neighbours get it.
-	isProducer := b.facts.Via == arrival.Own
+	isProducer := b.isOwn
 	isCodedIDList := b.block.Coded() && !b.asShards
 	var count int
 	switch {
@@ -118,7 +117,7 @@ func (a *announcer) send(b *entry, to []wire.PeerID, p prefill) {
 // announcement returns this peer's announcement of the block.
 func (b *entry) announcement() *message.Announce {
 	hop := 0
-	if b.facts.Via != arrival.Own {
+	if !b.isOwn {
 		hop = min(b.facts.Hop+1, message.MaxHop)
 	}
 	return &message.Announce{Block: b.block, Hop: hop, Complete: b.complete(), HasIDList: !b.asShards, PlannedShards: b.plannedShards}

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
@@ -77,7 +76,7 @@ func (a *announcer) pushTree(b *entry, p prefill) (PushTree, bool) {
 	if !usesTrees || !needsTree {
 		return PushTree{}, false
 	}
-	return a.treeOf(b.block, b.facts.Via == arrival.Own)
+	return a.treeOf(b.block, b.isOwn)
 }
 
 // pushOwnAlongTree pushes a block that this peer has produced along its tree. It returns false if the block takes no tree.

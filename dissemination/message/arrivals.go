@@ -47,6 +47,14 @@ type Arrived struct {
 	From         uint64 // the peer that announced or sent the block; 0: the peer produced it
 	Hop          int
 	Latency      time.Duration // in whole microseconds, at most MaxLatency
+	Details      Details
+}
+
+// Details is what protocol version 23 adds to an Arrived.
+type Details struct {
+	Known    bool          // false: the peer or a forwarder is older, and the other fields are zero
+	Newcomer bool          // the block was made before the peer first started
+	Wait     time.Duration // from the arrival of the whole block until its acceptance, in whole microseconds, at most Latency
 }
 
 // Follow returns the link of a hash chain that is a number of steps after key.
@@ -76,6 +84,8 @@ const (
 	// one arrival, then the first number, two short peer IDs, and the latency.
 	maxArrival       = 8 + 8 + 2 + 2 + 2*shortPeerIDBytes + 5
 	shortPeerIDBytes = 6
+	// maxDetails is the maximum size of encoded Details: a uvarint of about twice MaxLatency in microseconds.
+	maxDetails = 5
 )
 
 // ShortPeerID returns the short ID of a peer in arrivals: 6 bytes of a hash of its peer ID.
@@ -101,8 +111,7 @@ func compareBlocks(a, b Arrived) int {
 // block's height, the first 8 bytes of the block's ID, and the number of arrivals in the group. Each arrival consists
 // of a number (hop count, flags and Via), the peers' short IDs, and the latency in microseconds.
 func packArrivals(list []Arrived) []byte {
-	list = slices.Clone(list)
-	slices.SortStableFunc(list, compareBlocks)
+	list = sortedByBlock(list)
 	out := make([]byte, 0, 14+22*len(list)) // large enough for the arrivals of one block
 	for len(list) > 0 {
 		n := slices.IndexFunc(list, func(a Arrived) bool { return compareBlocks(a, list[0]) != 0 })
@@ -118,6 +127,56 @@ func packArrivals(list []Arrived) []byte {
 		list = list[n:]
 	}
 	return out
+}
+
+func sortedByBlock(list []Arrived) []Arrived {
+	list = slices.Clone(list)
+	slices.SortStableFunc(list, compareBlocks)
+	return list
+}
+
+func hasDetails(a Arrived) bool { return a.Details.Known }
+
+// packDetails encodes a number for each arrival, in the order of packArrivals. If no arrival has details, the result is empty.
+func packDetails(list []Arrived) (out []byte) {
+	if !slices.ContainsFunc(list, hasDetails) {
+		return nil
+	}
+	for _, a := range sortedByBlock(list) {
+		out = binary.AppendUvarint(out, a.Details.number())
+	}
+	return out
+}
+
+// number is 0 for unknown details. Otherwise it is twice the wait in microseconds, plus 1 for a member or 2 for a newcomer.
+func (d Details) number() uint64 {
+	twiceWait := 2 * uint64(d.Wait/time.Microsecond)
+	switch {
+	case !d.Known:
+		return 0
+	case d.Newcomer:
+		return twiceWait + 2
+	}
+	return twiceWait + 1
+}
+
+// unpackDetails decodes the output of packDetails into the arrivals.
+func unpackDetails(b []byte, list []Arrived) error {
+	if len(b) == 0 {
+		return nil
+	}
+
+	r := reader{b: b}
+	for i, a := range list {
+		greatest := Details{Known: true, Newcomer: true, Wait: a.Latency}
+		if n := r.number(greatest.number()); n > 0 {
+			list[i].Details = Details{Known: true, Newcomer: n%2 == 0, Wait: time.Duration((n-1)/2) * time.Microsecond}
+		}
+	}
+	if r.malformed || len(r.b) > 0 || !slices.ContainsFunc(list, hasDetails) {
+		return malformed("%d bytes of details for %d arrivals", len(b), len(list))
+	}
+	return nil
 }
 
 func (a Arrived) append(out []byte) []byte {
@@ -239,6 +298,9 @@ func decodeObserve(m *pb.Observe, _ block.Limits) (Message, error) {
 func decodeArrivals(m *pb.Arrivals, _ block.Limits) (Message, error) {
 	list, err := unpackArrivals(m.List)
 	if err != nil {
+		return nil, err
+	}
+	if err := unpackDetails(m.Details, list); err != nil {
 		return nil, err
 	}
 	pooled, err := unpackPooled(m.Pooled)

@@ -96,7 +96,9 @@ func (m *Observe) envelope() proto.Message {
 }
 
 func (m *Arrivals) envelope() proto.Message {
-	return &pb.Blocks{Message: &pb.Blocks_Arrivals{Arrivals: &pb.Arrivals{Observer: m.Observer, List: packArrivals(m.List), Pooled: packPooled(m.Pooled)}}}
+	return &pb.Blocks{Message: &pb.Blocks_Arrivals{Arrivals: &pb.Arrivals{
+		Observer: m.Observer, List: packArrivals(m.List), Pooled: packPooled(m.Pooled), Details: packDetails(m.List),
+	}}}
 }
 
 func (m *Seal) envelope() proto.Message {

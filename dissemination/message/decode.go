@@ -87,7 +87,9 @@ func blocksKind(n protowire.Number, l block.Limits) kind {
 	case 6:
 		return kind{protobuf(decodeObserve), []wire.FieldRule{fixed64(1), varint(2, MaxRounds), varint(3, MaxHop), boolean(4), fixed64(5), bytesField(6, hashSize*MaxWatchedTxs)}}
 	case 7:
-		return kind{protobuf(decodeArrivals), []wire.FieldRule{fixed64(1), bytesField(2, MaxArrivals*maxArrival), bytesField(3, MaxWatchedTxs*maxPooled)}}
+		return kind{protobuf(decodeArrivals), []wire.FieldRule{
+			fixed64(1), bytesField(2, MaxArrivals*maxArrival), bytesField(3, MaxWatchedTxs*maxPooled), bytesField(4, MaxArrivals*maxDetails),
+		}}
 	case 8:
 		return kind{protobuf(decodeSeal), []wire.FieldRule{bytesField(1, hashSize), varint(2, block.MaxHeight), bytesField(3, block.MaxSealSize)}}
 	}

@@ -61,6 +61,11 @@ func samples() []Message {
 			{Height: 5, ShortBlockID: 10, Via: arrival.Push, Peer: 1, Latency: time.Microsecond},
 			{Height: 300, ShortBlockID: 3, Via: arrival.Shards, Hop: 7, Latency: time.Second},
 		}},
+		&Arrivals{List: []Arrived{
+			{Height: 5, Via: arrival.Push, Latency: MaxLatency, Details: Details{Known: true, Newcomer: true, Wait: MaxLatency}},
+			{Height: 6, Via: arrival.Push},
+			{Height: 7, Via: arrival.Push, Details: Details{Known: true}},
+		}},
 		&Fetch{RequestID: 7, Block: ids[0], Indexes: []uint32{0, 1, 5, 99}, Wait: 500 * time.Millisecond},
 		&FetchReply{RequestID: 7, Block: ids[0], Indexes: []uint32{5}, Sizes: sizesOf(txs[2:]), Txs: txs[2:]},
 		&FetchReply{RequestID: 7, Block: ids[0], FirstID: 3, IDs: ids},
@@ -233,6 +238,10 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 		{"arrival above the maximum latency", wire.Blocks, Encode(&Arrivals{List: []Arrived{{Height: 1, Via: arrival.Push, Latency: MaxLatency + time.Microsecond}}})},
 		{"blocks of arrivals out of order", wire.Blocks, Encode(rawArrivals("\x02\x01\x01\x01\x01\x01\x01\x01\x01\x01\x02\x00" + "\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x02\x00"))},
 		{"arrivals of a block in two groups", wire.Blocks, Encode(rawArrivals(strings.Repeat("\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x02\x00", 2)))},
+		{"wait above the latency", wire.Blocks, Encode(&Arrivals{List: []Arrived{{Height: 1, Via: arrival.Push, Details: Details{Known: true, Wait: time.Microsecond}}}})},
+		{"details that are all unknown", wire.Blocks, arrivalWithDetails("\x00")},
+		{"details of too many arrivals", wire.Blocks, arrivalWithDetails("\x01\x01")},
+		{"incomplete details", wire.Blocks, arrivalWithDetails("\x81")},
 		{"incomplete arrival", wire.Blocks, Encode(rawArrivals("\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x02"))},
 	} {
 		m, err := d.Decode(c.lane, c.b)
@@ -316,4 +325,12 @@ func TestHeadersWithImpossibleGeometry(t *testing.T) {
 func withDigest(m *Slice) *Slice {
 	m.SetDigest()
 	return m
+}
+
+// arrivalWithDetails encodes a valid arrival, with any bytes as its details.
+func arrivalWithDetails(details string) []byte {
+	m := (&Arrivals{List: []Arrived{{Height: 1, Via: arrival.Push}}}).envelope().(*pb.Blocks)
+	m.GetArrivals().Details = []byte(details)
+	raw, _ := proto.Marshal(m)
+	return raw
 }

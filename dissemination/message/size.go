@@ -53,7 +53,8 @@ func (m *Observe) size() int {
 }
 
 func (m *Arrivals) size() int {
-	return sizeOfFixed64(m.Observer) + sizeOfBytes(len(packArrivals(m.List))) + sizeOfBytes(len(packPooled(m.Pooled)))
+	return sizeOfFixed64(m.Observer) + sizeOfBytes(len(packArrivals(m.List))) + sizeOfBytes(len(packPooled(m.Pooled))) +
+		sizeOfBytes(len(packDetails(m.List)))
 }
 
 func (m *Fetch) size() int {

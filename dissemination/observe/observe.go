@@ -93,6 +93,7 @@ type neighbour struct {
 	id              wire.PeerID
 	shortID         uint64
 	supportsObserve bool          // the neighbour supports Observe and Arrivals
+	supportsDetails bool          // and the details of arrivals
 	latency         time.Duration // one-way latency
 	permit          *permit       // nil: the neighbour has never got a subscription, as in a network that nobody observes
 }
@@ -139,6 +140,13 @@ func (c *Core) SupportsObserve(now time.Time, id wire.PeerID) {
 		if !c.renewAt.IsZero() {
 			c.subscribe(now, n)
 		}
+	}
+}
+
+// SupportsDetails records that a neighbour reads the details of arrivals. Older releases reject them as malformed.
+func (c *Core) SupportsDetails(id wire.PeerID) {
+	if n := c.neighbour(id); n != nil {
+		n.supportsDetails = true
 	}
 }
 

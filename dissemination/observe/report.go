@@ -42,12 +42,15 @@ func (o *observer) isActive(now time.Time) bool {
 // Accepted records the arrival of a block that this peer has accepted.
 func (c *Core) Accepted(now time.Time, a arrival.Accepted) {
 	c.view.top = max(c.view.top, a.Height)
-	if a.Latency > message.MaxLatency {
+	if a.Latency > message.MaxLatency || a.Via == arrival.Unknown { // no report can say that
 		return
 	}
 	x := message.Arrived{Height: a.Height, ShortBlockID: message.ShortID(a.ID), Via: a.Via, Hop: min(a.Hop, message.MaxHop), Latency: max(a.Latency, 0)}
 	if a.From != "" {
 		x.From = message.ShortPeerID(a.From)
+	}
+	if arrived, isKnown := a.Arrived(); isKnown {
+		x.Details = message.Details{Known: true, Newcomer: a.Newcomer, Wait: x.Latency - max(arrived, 0)}
 	}
 	c.own = append(c.own, ownArrival{x, now.Add(-a.Latency)})
 	c.own = c.own[max(len(c.own)-c.maxOwnArrivals(now), 0):]
@@ -210,6 +213,11 @@ func (c *Core) sendReports(now time.Time) {
 		o.forwarded = o.forwarded[n:]
 		if len(o.forwarded) > 0 || o.nextArrival < c.ownCount {
 			c.scheduleReport(now)
+		}
+		if to := c.neighbour(o.via); to == nil || !to.supportsDetails {
+			for i := range list {
+				list[i].Details = message.Details{}
+			}
 		}
 		if pooled := o.takePooled(now); len(list)+len(pooled) > 0 {
 			c.effects.Send(o.via, &message.Arrivals{Observer: o.id, List: list, Pooled: pooled})

@@ -87,6 +87,7 @@ func (v *view) accept(now time.Time, from *neighbour, list []message.Arrived, ow
 		report := arrival.Reported{Peer: peer, Reporter: from.id, Accepted: arrival.Accepted{Height: a.Height, Latency: a.Latency}}
 		binary.LittleEndian.PutUint64(report.ID[:], a.ShortBlockID) // the first 8 bytes of the ID
 		report.Via, report.From, report.Hop = a.Via, v.names[a.From], a.Hop
+		report.HasDetails, report.Wait, report.Newcomer = a.Details.Known, a.Details.Wait, a.Details.Newcomer
 		out = append(out, report)
 	}
 	return out

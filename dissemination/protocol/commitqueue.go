@@ -17,6 +17,8 @@ type candidate struct {
 	via     arrival.Via
 	from    wire.PeerID        // empty if this peer has produced the block
 	offered []fresh.ProposedTx // of a block that only the orderers have got: see Offer
+
+	completedAt time.Time // when this peer first had the whole block; zero: unknown
 }
 
 // commitQueue holds candidates until they have been appended to the chain, in order of height. The driver keeps the block of each

@@ -41,14 +41,15 @@ import (
 
 // Peer is the state of one peer's protocol.
 type Peer struct {
-	self    wire.PeerID
-	fresh   *fresh.Engine
-	spread  *spread.Spreader
-	catchup *catchup.Engine
-	observe *observe.Core
-	commits commitQueue
-	seals   seals
-	appends effect.List
+	self      wire.PeerID
+	producers map[block.PublicKey]wire.PeerID // the orderers, by their keys
+	fresh     *fresh.Engine
+	spread    *spread.Spreader
+	catchup   *catchup.Engine
+	observe   *observe.Core
+	commits   commitQueue
+	seals     seals
+	appends   effect.List
 
 	noCatchup bool // catchup learns of no neighbour, and so requests nothing
 }
@@ -110,6 +111,7 @@ func (p *Peer) SetOrderers(o message.Orderers) {
 	}
 	p.fresh.SetOrderers(o)
 	p.spread.SetOrderers(o)
+	p.producers = o.Peers
 	p.catchup.SetOrderers(p.self, o.Has)
 	if o.Has(p.self) { // the chain may be waiting for this peer
 		p.catchup.SetFaulty((len(o.Peers) - 1) / 3)
@@ -139,6 +141,9 @@ func (p *Peer) addSource(now time.Time, id wire.PeerID, tip, base uint64, isUnad
 // SupportsObserve records that a neighbour supports the messages Observe and Arrivals, which were added in protocol
 // version 11.
 func (p *Peer) SupportsObserve(now time.Time, id wire.PeerID) { p.observe.SupportsObserve(now, id) }
+
+// SupportsArrivalDetails records that a neighbour reads the details of arrivals, as peers do since protocol version 23.
+func (p *Peer) SupportsArrivalDetails(id wire.PeerID) { p.observe.SupportsDetails(id) }
 
 // SupportsForests records that a neighbour keeps trees for each of several orderers, as peers do since protocol version
 // 15.
@@ -263,7 +268,7 @@ func (p *Peer) BodyVerified(now time.Time, id block.ID) {
 	p.spread.Completed(now, id)
 	if b, ok := p.fresh.Describe(id); ok {
 		f, _ := p.fresh.Facts(id)
-		p.completed(candidate{block: b, via: f.Via, from: f.From})
+		p.completed(candidate{block: b, via: f.Via, from: f.From, completedAt: now})
 	}
 }
 
@@ -336,6 +341,16 @@ func (p *Peer) arrivalOf(id block.ID, c candidate) arrival.Facts {
 		}
 	}
 
+	// An orderer also spreads the proposals of others. It may have one from its own disk, and not know how it came.
+	producer, isProducerKnown := p.producers[c.block.Signer]
+	switch {
+	case p.seals.needed && isProducerKnown && producer != p.self && facts.Via == arrival.Own:
+		facts.Via = arrival.Unknown
+	case producer == p.self && c.via == arrival.Own: // even if a neighbour has returned the block to it
+		facts.Via, facts.From, facts.Hop = arrival.Own, "", 0
+	}
+
+	facts.CompletedAt = c.completedAt
 	facts.ShardsIn = shards
 	facts.ShardsFrom = senders
 	facts.RedundantShardBytes = redundantBytes

@@ -88,7 +88,7 @@ func TestBlocksAreAppendedInOrder(t *testing.T) {
 		t.Fatalf("the heights %v are appended, want 1 from the range, and 2, which was rebuilt", got)
 	}
 	first := p.Accepted(at(4), tipAt(1))
-	if want := (arrival.Facts{Via: arrival.CatchUp, From: from}); first != want {
+	if want := (arrival.Facts{Via: arrival.CatchUp, From: from, CompletedAt: at(3)}); first != want {
 		t.Errorf("the facts of block 1 are %+v, want %+v", first, want)
 	}
 	second := p.Accepted(at(5), tipAt(2))

@@ -16,7 +16,7 @@ func (p *Peer) Propose(now time.Time, b message.Block, txs []fresh.ProposedTx) b
 		return false
 	}
 	p.send(now, b, txs, p.spread.Proposed)
-	p.completed(candidate{block: b, via: arrival.Own})
+	p.completed(candidate{block: b, via: arrival.Own, completedAt: now})
 	return true
 }
 

@@ -15,7 +15,7 @@ func (p *Peer) RangeBlock(now time.Time, from wire.PeerID, requestID uint32, b m
 	if !p.catchup.OnBlock(now, from, requestID, b.Height, b.BodyBytes) {
 		return false
 	}
-	p.enqueue(candidate{block: b, via: arrival.CatchUp, from: from})
+	p.enqueue(candidate{block: b, via: arrival.CatchUp, from: from, completedAt: now})
 	return true
 }
 

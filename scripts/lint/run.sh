@@ -7,7 +7,7 @@ cd "$(dirname "$0")/../.." || exit
 conda_tools=(python=3.11 ruff=0.16.9 mypy=2.3.0 cryptography=50.0.2)
 npm_tools=(eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2)
 
-# The web page's modules have no types yet. Only eslint checks them.
+# Most modules of the web page have no types yet. Only eslint checks those.
 untyped=(':!web/' ':!block/testdata/vectors.py' ':!proof/testdata/verify.py')
 tests=(':!*.test.js' ':!*/test_*.py')
 
@@ -47,7 +47,7 @@ javascript() {
 	local dir failed=0
 	dir=$(tools from_npm "${npm_tools[@]}") || return
 	files '*.js' '*.mjs' '*.cjs' | NODE_PATH=$dir/node_modules xargs -0 "$dir/node_modules/.bin/eslint" --config scripts/lint/eslint.config.cjs || failed=1
-	files '*.js' '*.mjs' "${untyped[@]}" "${tests[@]}" |
+	{ files '*.js' '*.mjs' "${untyped[@]}" "${tests[@]}" && files web/files/account.js; } |
 		xargs -0 "$dir/node_modules/.bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2023 --module nodenext || failed=1
 	return $failed
 }

@@ -62,6 +62,7 @@ func newGrapevine(w *world, p *peer, seed uint64) driver {
 func (g *grapevine) peerUp(now time.Time, other *peer) {
 	g.core.PeerUp(now, other.id, other.tip.Height, base)
 	g.core.SupportsObserve(now, other.id)
+	g.core.SupportsArrivalDetails(other.id)
 	if !g.peer.lacksForests && !other.lacksForests {
 		g.core.SupportsForests(now, other.id)
 	}

@@ -84,6 +84,8 @@ type Arrival struct {
 	Via    arrival.Via
 	From   int // the peer that first announced or sent the block; -1: none, or unknown
 	Hop    int // -1: unknown
+	// CompletedAt is when the peer had the whole block, which may not have been final. Zero: unknown.
+	CompletedAt time.Duration `json:",omitempty"`
 }
 
 // Peer is a peer's state at the end of the run, and its traffic from just before the first block until one
@@ -244,7 +246,12 @@ func (r *Recorder) Accepted(peer int, a arrival.Accepted) {
 	case a.Via == arrival.Own: // the producer's latency is exact, since it needs no estimate of a clock's offset
 		r.out.Blocks[i].At = at - a.Latency
 	}
-	r.out.Arrivals = append(r.out.Arrivals, Arrival{Peer: peer, Height: a.Height, ID: a.ID, At: at, Via: a.Via, From: r.Number(peer, a.From), Hop: a.Hop})
+
+	x := Arrival{Peer: peer, Height: a.Height, ID: a.ID, At: at, Via: a.Via, From: r.Number(peer, a.From), Hop: a.Hop}
+	if !a.CompletedAt.IsZero() {
+		x.CompletedAt = a.CompletedAt.Sub(r.began)
+	}
+	r.out.Arrivals = append(r.out.Arrivals, x)
 }
 
 // Proposed records that a block is in flight from now on. It is necessary only if there are several orderers, since no peer

@@ -300,7 +300,11 @@ func toReplay(o *outcome.Outcome, curve plotter.XYs) web.Run {
 	}
 	for _, a := range o.Arrivals {
 		if i, ok := index[a.ID]; ok {
-			run.Arrivals = append(run.Arrivals, web.Arrival{Block: i, Peer: a.Peer, Way: a.Via.String(), From: a.From, Hop: a.Hop, After: a.At - o.Blocks[i].At})
+			x := web.Arrival{Block: i, Peer: a.Peer, Way: a.Via.String(), From: a.From, Hop: a.Hop, After: a.At - o.Blocks[i].At}
+			if a.CompletedAt != 0 {
+				x.Arrived = new(a.CompletedAt - o.Blocks[i].At)
+			}
+			run.Arrivals = append(run.Arrivals, x)
 		}
 	}
 

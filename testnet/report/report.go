@@ -226,7 +226,12 @@ type Fact struct {
 	Hop        int           `json:"hop"`
 	Latency    time.Duration `json:"latency"`    // nanoseconds from the header's time to the acceptance
 	Missing    int           `json:"missing"`    // number of transactions that the peer had to fetch
-	Duplicates float64       `json:"duplicates"` // size of the duplicates, in bodies
+	Duplicates float64       `json:"duplicates"` // see arrival.Accepted.Waste
+
+	// Releases before 0.9.0 log none of these three.
+	Producer string         `json:"producer,omitempty"` // peer ID of the header's producer
+	Arrived  *time.Duration `json:"arrived,omitempty"`  // nanoseconds from the header's time until the peer had the whole block
+	Newcomer bool           `json:"newcomer,omitempty"` // the block was made before the peer first started
 
 	ShardsIn   int `json:"shards_in"`   // useful shards received, if the block is coded
 	ShardsFrom int `json:"shards_from"` // number of peers that sent the useful shards

@@ -94,7 +94,7 @@ export class OneBlock {
 		write(byId("block-title"), `Block ${count(block.height)}`);
 		const reach = this.#model.reach(block);
 		const last = reach.on < reach.of ? "the last of those" : "the last";
-		write(byId("block-note"), `on ${share(reach)} peers` + (block.times.length > 1 ? `, ${last} after ${duration(block.times.at(-1))}` : ""));
+		write(byId("block-note"), `on ${share(reach)} peers` + (block.times.length > 0 ? `, ${last} after ${duration(block.times.at(-1))}` : ""));
 		write(byId("block-facts"), block.seen ? [`Made at ${this.#source.clock(block.time)}`, Number.isNaN(block.txs) ? "" : things(block.txs, "transaction"), bytes(block.bytes), `ID ${block.id.slice(0, 16)}`].filter(Boolean).join(" · ") : "");
 		this.#silent = block.arrivals && block.time < now - YOUNG ? Math.max(0, reach.on - block.arrivals.size) : 0;
 		const missing = this.#model.counted.filter(m => this.#model.misses(m, block, now));

@@ -1,5 +1,6 @@
 // What the grid of peers by heights shows: which heights, and the state of each cell. Like the model, it knows no page.
 
+import { isDelivery, wayOf } from "./account.js";
 import { byName } from "./format.js";
 
 /**
@@ -12,11 +13,11 @@ import { byName } from "./format.js";
 
 /** A cell's state is the way by which the block came to the peer, or one of these. */
 export const MISSING = "missing"; // the peer is away or behind, and is not known to have the block
-export const PENDING = "pending"; // the block or its report may still be on the way
+export const PENDING = "pending"; // nothing is known: the block or its report may still be on the way, or cannot get here
 export const UNMADE = "unmade"; // there is no such block yet
 export const UNREPORTED = "unreported"; // the peer has the block, but the way is not known
 
-/** An arrival after more than LATE_AFTER ms is also late. Pushes that waited in a connection can fill a hole, which would leave no trace. */
+/** A delivery after more than LATE_AFTER ms is also late. Pushes that waited in a connection can fill a hole, which would leave no trace. */
 export const LATE = "late";
 export const LATE_AFTER = 2000;
 
@@ -57,8 +58,8 @@ export function rowsOf(model, { first, span }, now) {
 		const runs = [], late = [];
 		for (const block of blocks) {
 			const arrival = block.arrivals?.get(member.peer_id);
-			addCell(runs, arrival?.via ?? stateOf(model, member, block, now), block.height);
-			if (arrival?.ms > LATE_AFTER) addCell(late, LATE, block.height);
+			addCell(runs, stateOf(model, member, block, now), block.height);
+			if (arrival?.ms > LATE_AFTER && isDelivery(arrival)) addCell(late, LATE, block.height);
 		}
 		if (length < span) runs.push({ state: UNMADE, first: first + length, span: span - length });
 		return { member, runs: runs.concat(late) };
@@ -85,7 +86,7 @@ function addCell(runs, state, height) {
  * @returns {string}
  */
 export function stateOf(model, member, block, now) {
-	const way = block.arrivals?.get(member.peer_id)?.via;
+	const way = wayOf(member.peer_id, block);
 	if (way) return way;
 	if (model.has(member, block)) return UNREPORTED;
 	return model.misses(member, block, now) ? MISSING : PENDING;

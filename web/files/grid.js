@@ -224,6 +224,7 @@ export class Grid {
 		case UNREPORTED:
 			return `${name} has it, but there is no report of how it came.`;
 		default:
+			if (!block.arrivals?.has(member.peer_id)) return `${name} made it.`;
 			return told(block.arrivals.get(member.peer_id), model.label);
 		}
 	}

@@ -62,7 +62,7 @@ export function timeLine(block, width, room, label) {
 	const labels = named ? rows.map(row => wrapped(label(row.arrival.peer), Math.floor(width * 0.4 / LETTER))) : [];
 	const high = named ? 8 + LINE * Math.max(1, ...labels.map(lines => lines.length)) : Math.max(0.5, Math.min(9, 560 / places));
 	const left = named ? Math.max(LEFT, ...labels.flat().map(text => text.length * LETTER)) : 8, height = TOP + places * high + 6;
-	const { even, marks, at } = scale(block.times, block.span, left + 8, width - (named ? RIGHT : 16));
+	const { even, marks, at } = scale(Float64Array.from(block.arrivals.values(), a => a.ms).sort(), block.span, left + 8, width - (named ? RIGHT : 16));
 	const x = row => at(row.arrival.ms || 0), y = i => TOP + (i + 0.5) * high;
 	const svg = make("svg:svg", { viewBox: `0 0 ${width} ${height}`, width, height, class: named ? "" : "dense", "aria-hidden": "true" });
 	let right = -Infinity;

@@ -156,7 +156,7 @@ export class Live {
 				if (before && before !== status.genesis_id) return location.reload(); // another network is at this address now
 				this.#model.setStatus(status);
 				const many = this.#model.members.length > 200;
-				if (turn % (many ? 5 : 2) === 0) this.#model.setMembers((await get("v1/members")).members);
+				if (turn % (many ? 5 : 2) === 0) this.#model.setMembers((await get("v1/members")).members, this.now());
 				if (turn % 5 === 0) this.#model.setNetwork(await get("v1/network"));
 				this.since = null;
 				this.#polled = true;
@@ -187,10 +187,12 @@ export class Live {
 	}
 
 	async #stream(signal) {
-		const { height } = await askJSON("v1/status", { signal });
+		const { height, base } = await askJSON("v1/status", { signal });
 		const { top, pooled } = this.#model;
 		const from = Math.max(1, height - HISTORY + 1, Math.min(top, height) - OVERLAP);
-		if (height > top + OVERLAP || (top === 0 || !this.#fetched) && height > 0) await this.history(from, height, signal);
+		const lacksHistory = height > top + OVERLAP || top === 0 || !this.#fetched;
+		const firstHeld = Math.max(from, base);
+		if (lacksHistory && firstHeld <= height) await this.history(firstHeld, height, signal);
 		this.#fetched = true;
 		this.#changed();
 		const path = `v1/arrivals?from=${from}` + (pooled.id && `&tx=${pooled.id}`);

@@ -1,10 +1,12 @@
 // What is known of the network. The model is told everything, the time too, and knows neither page nor network: so a
 // recorded run is shown by the same code as a running one. What it keeps is bounded, whatever members claim.
 
+import { checked, isDelivery, peerOfKey } from "./account.js";
 import { short } from "./format.js";
 
 /**
- * @typedef {{peer_id: string, state: string, height: number, self?: boolean}} Member As /v1/members has it.
+ * @typedef {{peer_id: string, state: string, height: number, self?: boolean, silent?: number} & Recorded} Member As /v1/members has it.
+ * @typedef {{joined?: number, unlogged?: [number, number][]}} Recorded When a recorded peer first started, and the heights that its log omits.
  * @typedef {Partial<Block> & {height: number}} KnownBlock A block of which at least the height is known.
  */
 
@@ -48,23 +50,26 @@ class Block {
 	height;
 	id = ""; // its first digits, or all of them, once it is seen
 	time = NaN; // when it was made, in ms since 1970
+	producer = ""; // ID of the peer that its header names
 	txs = NaN;
 	bytes = NaN;
 	span = 0; // how long it took to all, in ms, where that is known beforehand
 	seen = false; // by the node itself, so that what is said here is right
 	arrivals = new Map(); // by peer; null once only times are kept
+	senders = new Set(); // the peers from which others have it
 	early = []; // arrivals from before, each with the ID of the block that it is of
 	#times = null;
 
 	constructor(height) { this.height = height; }
 
-	/** How long the peers waited for it, in ms, ascending. Of old blocks some 30 of them are kept. */
+	/** How long its deliveries took until it was final, in ms, ascending. Of old blocks some 30 of them are kept. */
 	get times() {
-		return this.#times ??= Float64Array.from(this.arrivals.values(), a => a.ms).sort();
+		return this.#times ??= Float64Array.from([...this.arrivals.values()].filter(isDelivery), a => a.ms).sort();
 	}
 
 	add(a) {
 		this.arrivals.set(a.peer, a);
+		if (a.from) this.senders.add(a.from);
 		this.#times = null;
 	}
 
@@ -73,6 +78,7 @@ class Block {
 		const all = this.times, n = Math.min(all.length, most);
 		this.#times = Float64Array.from({ length: n }, (_, i) => all[n === 1 ? 0 : Math.round(i * (all.length - 1) / (n - 1))]);
 		this.arrivals = null;
+		this.senders.clear();
 	}
 }
 
@@ -130,7 +136,9 @@ export class Model {
 	#older; // looked up, and too old to be kept among the others
 	#peers; // whom arrivals name: what they passed on
 	#live;
-	#ids; // of all members
+	#byID; // all members
+	#listedAt; // when the members were listed, if that is known
+	#isMinority; // most members are away, so this peer may be the one that is cut off
 	#names = new Map(); // by peer ID, as the members claim them
 	#unlisted; // the last arrivals at peers that are no members: a newcomer reports before the page has the new list
 	#kept; // arrivals
@@ -148,7 +156,8 @@ export class Model {
 		this.#names.clear();
 		this.#unlisted = [];
 		[this.#blocks, this.#older, this.#peers] = [new Map(), new Map(), new Map()];
-		[this.#live, this.#ids, this.#kept, this.#spread] = [[], new Set(), 0, new Spread()];
+		[this.#live, this.#byID, this.#kept, this.#spread] = [[], new Map(), 0, new Spread()];
+		this.#isMinority = false;
 	}
 
 	setStatus(status) {
@@ -156,13 +165,17 @@ export class Model {
 		this.tip = Math.max(this.tip, status.height);
 	}
 
-	setMembers(members) {
+	setMembers(members, now) {
+		const reached = members.filter(m => m.state === "alive");
+		this.#isMinority = members.filter(isAway).length > reached.length && reached.some(m => m.self); // a recording has no peer of its own
+		this.#listedAt = now;
+
 		this.members = members;
 		this.counted = members.filter(isCounted);
 		this.#live = members.filter(isLive);
-		this.#ids = new Set(members.map(m => m.peer_id));
+		this.#byID = new Map(members.map(m => [m.peer_id, m]));
 		this.#names = new Map(members.filter(m => m.name).map(m => [m.peer_id, m.name]));
-		for (const id of this.#peers.keys()) if (!this.#ids.has(id)) this.#peers.delete(id);
+		for (const id of this.#peers.keys()) if (!this.#byID.has(id)) this.#peers.delete(id);
 
 		this.addArrivals(this.#unlisted.splice(0));
 	}
@@ -204,14 +217,14 @@ export class Model {
 		for (const { id, peer_id, at } of list) if (id === this.pooled.id && this.#peer(peer_id)) this.pooled.at.set(peer_id, Date.parse(at));
 	}
 
-	/** Takes a block as /v1/blocks has it. */
-	addBlock({ header, fact }) {
-		const { time, txs, bytes } = header;
+	/** Takes a block as /v1/blocks has it. A recording knows no keys, and gives the producer's ID. */
+	addBlock({ header, fact }, producer = header.producer ? peerOfKey(header.producer) : "") {
+		const { time, txs, bytes } = header, block = { time, txs, bytes, producer };
 		const self = this.status?.peer_id;
 		if (fact && self) {
-			this.#addArrival({ ...fact, peer_id: self, reporter: "", height: header.height, id: header.id, block: { time, txs, bytes } });
+			this.#addArrival({ ...fact, peer_id: self, reporter: "", height: header.height, id: header.id, block });
 		} else {
-			this.#describe(this.#at(header.height, true), header.id, header);
+			this.#describe(this.#at(header.height, true), header.id, block);
 		}
 		this.#prune();
 	}
@@ -225,30 +238,39 @@ export class Model {
 		if (block.seen ? !sameID(block.id, a.id) : block.early.length === this.limits.early) return;
 		const peer = this.#peer(a.peer_id), reporter = own ? { id: "" } : this.#peer(a.reporter);
 		if (!peer || !reporter) return;
-		const arrival = { peer: peer.id, from: this.#peer(a.from)?.id ?? "", via: a.via, hop: a.hop, ms: a.latency / 1e6, reporter: reporter.id };
+		const arrival = {
+			peer: peer.id, from: this.#peer(a.from)?.id ?? "", via: a.via, hop: a.hop, reporter: reporter.id, ms: a.latency / 1e6,
+			arrivedMs: typeof a.arrived === "number" ? a.arrived / 1e6 : null,
+			wasMember: typeof a.newcomer === "boolean" ? !a.newcomer : null,
+		};
 		if (block.seen) this.#keep(block, arrival);
 		else block.early.push({ id: a.id, arrival });
 	}
 
 	/** What a block is, by the node's own word. What others said of another at its height counts for nothing. */
-	#describe(block, id, { time, txs, bytes }) {
+	#describe(block, id, { time, txs, bytes, producer = "" }) {
 		if (id.length > block.id.length) block.id = id;
 		if (block.seen) return;
 		this.top = Math.max(this.top, block.height);
 		this.tip = Math.max(this.tip, this.top);
-		Object.assign(block, { time: Date.parse(time), txs, bytes, seen: true });
+		Object.assign(block, { time: Date.parse(time), txs, bytes, producer, seen: true });
+		const maker = this.#peer(producer);
+		if (maker) maker.made = Math.max(maker.made, block.height);
 		for (const e of block.early) if (sameID(id, e.id) && !block.arrivals.has(e.arrival.peer)) this.#keep(block, e.arrival);
 		block.early = null;
 	}
 
-	#keep(block, a) {
+	#keep(block, reported) {
+		const a = checked(reported, block);
 		const from = this.#peers.get(a.from), peer = this.#peers.get(a.peer);
 		if (!peer) return; // it is no member any more
 		block.add(a);
 		this.#kept++;
 		if (from) from.gave++;
 		peer.height = Math.max(peer.height, block.height);
-		if (a.via !== "own") this.#spread.add(block.time, a.ms); // who makes a block has it at once
+		if (a.wasMember === true) peer.memberFrom = Math.min(peer.memberFrom, block.height);
+		if (a.wasMember === false) peer.joinedAfter = Math.max(peer.joinedAfter, block.height);
+		if (isDelivery(a)) this.#spread.add(block.time, a.ms);
 	}
 
 	/** The block at a height, made if it may be one. Others' word alone moves no tip. */
@@ -271,7 +293,8 @@ export class Model {
 	/** What arrivals say of a peer. Of whom nobody knows they say nothing: a member may name any number of peers. */
 	#peer(id) {
 		let peer = this.#peers.get(id);
-		if (!peer && id && (this.#ids.size ? this.#ids.has(id) : this.#peers.size < this.limits.peers)) this.#peers.set(id, peer = { id, gave: 0, height: 0 });
+		const mayBeMember = this.#byID.size ? this.#byID.has(id) : this.#peers.size < this.limits.peers;
+		if (!peer && id && mayBeMember) this.#peers.set(id, peer = { id, gave: 0, height: 0, made: 0, memberFrom: Infinity, joinedAfter: 0 });
 		return peer;
 	}
 
@@ -303,9 +326,23 @@ export class Model {
 	/** How many blocks peers got from this one first, as far as they tell. */
 	gave(id) { return this.#peers.get(id)?.gave ?? 0; }
 
-	/** Height of a member's chain, as it last said: arrivals come sooner than its signs of life. */
+	/** Height of a member's chain, as it last said: arrivals, and the blocks that it makes, come sooner than its signs of life. */
 	heightOf(member) {
-		return member.self ? this.tip : Math.max(member.height, this.#peers.get(member.peer_id)?.height ?? 0);
+		const peer = this.#peers.get(member.peer_id);
+		return member.self ? this.tip : Math.max(member.height, peer?.height ?? 0, peer?.made ?? 0);
+	}
+
+	/**
+	 * Whether a peer had ever started when a block was made. Null: that is unknown.
+	 * @param {string} id
+	 * @param {KnownBlock} block
+	 * @returns {boolean | null}
+	 */
+	wasMember(id, block) {
+		const joined = this.#byID.get(id)?.joined, peer = this.#peers.get(id);
+		if (joined !== undefined) return !(block.time < joined);
+		if (id === block.producer || block.height >= peer?.memberFrom) return true;
+		return block.height <= peer?.joinedAfter ? false : null;
 	}
 
 	/** By how many blocks a member is behind, if that can be told: the last ones it may only not have mentioned. */
@@ -313,6 +350,7 @@ export class Model {
 		const height = this.heightOf(member);
 		const patience = this.#peers.get(member.peer_id)?.height ? REPORT : HEARTBEAT;
 		const hasAllKnown = height >= (this.top || this.tip); // the status may name a block before its time is known
+		if (isUnlogged(member, this.tip)) return 0;
 		return hasAllKnown || this.block(height + 1)?.time > now - patience ? 0 : this.tip - height;
 	}
 
@@ -329,13 +367,14 @@ export class Model {
 	get live() { return this.#live; }
 
 	/**
-	 * Whether a member is known to have a block: it has reported that, or its chain is as long.
+	 * Whether a member is known to have a block: it has reported, made or sent the block, or its chain is as long.
 	 * @param {Member} member
 	 * @param {KnownBlock} block
 	 * @returns {boolean}
 	 */
 	has(member, block) {
-		if (block.arrivals?.has(member.peer_id)) return true;
+		const id = member.peer_id;
+		if (block.arrivals?.has(id) || block.producer === id || block.senders?.has(id)) return true;
 		return !this.noChain && this.heightOf(member) >= block.height;
 	}
 
@@ -347,9 +386,19 @@ export class Model {
 	 * @returns {boolean}
 	 */
 	misses(member, block, now) {
-		if (this.has(member, block)) return false;
+		if (this.has(member, block) || isUnlogged(member, block.height)) return false;
+		if (isAway(member)) return this.#wouldBeKnown(member, block, now);
 		if (member.state !== "alive") return true;
 		return this.noChain ? block.time < now - REPORT : this.behind(member, now) > 0;
+	}
+
+	/** Whether it would be known if a member that is away had got a block before the contact ended. Its last sign of life may be older. */
+	#wouldBeKnown(member, block, now) {
+		const reports = this.#peers.get(member.peer_id)?.height > 0;
+		if (this.allTell || reports && !this.#isMinority) return true;
+
+		const lastHeard = (this.#listedAt ?? now) - member.silent / 1e6;
+		return block.time > lastHeard + HEARTBEAT;
 	}
 
 	/**
@@ -406,12 +455,13 @@ export class Model {
 		const said = this.#live.map(m => m.height).sort((a, b) => b - a)[1] ?? 0;
 		if (s && said > this.tip + 20) out.push({ kind: "behind", text: `This peer is ${said - this.tip} blocks behind.` });
 		const away = this.members.filter(isAway);
-		const reached = this.members.filter(m => m.state === "alive");
-		const isMinority = away.length > reached.length && reached.some(m => m.self); // a recording has no peer of its own
-		if (away.length) out.push({ kind: "away", away, isMinority });
+		if (away.length) out.push({ kind: "away", away, isMinority: this.#isMinority });
 		return out;
 	}
 }
+
+/** @type {(member: Member, height: number) => boolean} Whether a recording cannot say what became of a block at a peer. */
+const isUnlogged = (member, height) => member.unlogged?.some(([first, last]) => first <= height && height <= last) ?? false;
 
 /** Whether two IDs, of which one may be the beginning, are of one block. */
 const sameID = (a, b) => a.startsWith(b) || b.startsWith(a);

@@ -24,10 +24,10 @@ test("a block's spread", () => {
 	const block = model.block(3);
 	assert.equal(block.txs, 200);
 	assert.equal(block.time, START + 1500);
-	assert.equal(block.times.length, 7);
+	assert.equal(block.times.length, 6, "the producer's time is no delivery");
 	assert.deepEqual(model.reach(block), { on: 7, of: 7, awaited: 0, silent: 0 });
 	model.addArrivals(spread({ height: 3, peers: 7, at: START }));
-	assert.equal(model.block(3).times.length, 7, "what is told twice counts once");
+	assert.equal(model.block(3).times.length, 6, "what is told twice counts once");
 });
 
 test("peers that do not tell of arrivals", () => {
@@ -36,8 +36,8 @@ test("peers that do not tell of arrivals", () => {
 	model.setMembers(members(4, 0));
 	const own = height => spread({ height, peers: 4, at: START + height * 1000 }).filter(a => a.reporter === "");
 	for (let height = 1; height <= 20; height++) model.addArrivals(own(height));
-	assert.deepEqual(model.reach(model.block(20)), { on: 1, of: 4, awaited: 3, silent: 3 });
-	assert.deepEqual(Object.assign(model, { allTell: true }).reach(model.block(20)), { on: 1, of: 4, awaited: 3, silent: 0 });
+	assert.deepEqual(model.reach(model.block(20)), { on: 2, of: 4, awaited: 2, silent: 3 }, "its sender has it too");
+	assert.deepEqual(Object.assign(model, { allTell: true }).reach(model.block(20)), { on: 2, of: 4, awaited: 2, silent: 0 });
 	model.allTell = false;
 	model.setMembers(members(4, 18));
 	const [other] = model.members, now = START + 20_500;
@@ -93,7 +93,7 @@ test("what is kept is bounded", () => {
 	const model = network(20, 1000, { blocks: 500, arrivals: 2000 });
 	assert.equal(model.block(400), undefined);
 	assert.equal(model.block(600).arrivals, null);
-	assert.equal(model.block(600).times.length, 20);
+	assert.equal(model.block(600).times.length, 19);
 	assert.equal(model.block(1000).arrivals.size, 20);
 	model.addBlock({ header: { height: 3, id: "abc", time: new Date(START).toISOString(), txs: 1, bytes: 1 } });
 	assert.equal(model.block(3).txs, 1, "what is looked up is there for a while");
@@ -112,10 +112,10 @@ test("members' false word", () => {
 	model.addArrivals(spread({ height: 4, peers: 7, at: START }));
 	model.addArrivals(other);
 	assert.equal(model.block(4).id, blockID(4));
-	assert.equal(model.block(4).times.length, 7);
+	assert.equal(model.block(4).times.length, 6);
 	assert.equal(model.figures(START).height, 4);
 	model.addArrivals(spread({ height: 4, peers: 20, at: START }));
-	assert.equal(model.block(4).times.length, 7, "who is no member counts for nothing");
+	assert.equal(model.block(4).times.length, 6, "who is no member counts for nothing");
 	const small = new Model({ peers: 10 });
 	small.addArrivals(spread({ height: 1, peers: 100, at: START }));
 	assert.ok(small.block(1).arrivals.size <= 10);

@@ -338,6 +338,7 @@ type Arrivals struct {
 	Observer      uint64                 `protobuf:"fixed64,1,opt,name=observer,proto3" json:"observer,omitempty"` // whom the report is for
 	List          []byte                 `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`           // arrivals, block by block: see package message
 	Pooled        []byte                 `protobuf:"bytes,3,opt,name=pooled,proto3" json:"pooled,omitempty"`       // transactions in the sender's pool: 8 bytes of the ID, and the time since they arrived in µs
+	Details       []byte                 `protobuf:"bytes,4,opt,name=details,proto3" json:"details,omitempty"`     // a number for each arrival: how long the block waited to be final, and whether the peer is a newcomer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -389,6 +390,13 @@ func (x *Arrivals) GetList() []byte {
 func (x *Arrivals) GetPooled() []byte {
 	if x != nil {
 		return x.Pooled
+	}
+	return nil
+}
+
+func (x *Arrivals) GetDetails() []byte {
+	if x != nil {
+		return x.Details
 	}
 	return nil
 }
@@ -2612,11 +2620,12 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\x03hop\x18\x03 \x01(\rR\x03hop\x12\x10\n" +
 	"\x03end\x18\x04 \x01(\bR\x03end\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\x06R\x03key\x12\x10\n" +
-	"\x03txs\x18\x06 \x01(\fR\x03txs\"R\n" +
+	"\x03txs\x18\x06 \x01(\fR\x03txs\"l\n" +
 	"\bArrivals\x12\x1a\n" +
 	"\bobserver\x18\x01 \x01(\x06R\bobserver\x12\x12\n" +
 	"\x04list\x18\x02 \x01(\fR\x04list\x12\x16\n" +
-	"\x06pooled\x18\x03 \x01(\fR\x06pooled\"H\n" +
+	"\x06pooled\x18\x03 \x01(\fR\x06pooled\x12\x18\n" +
+	"\adetails\x18\x04 \x01(\fR\adetails\"H\n" +
 	"\x04Seal\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\fR\x05block\x12\x16\n" +
 	"\x06height\x18\x02 \x01(\x04R\x06height\x12\x12\n" +

@@ -1,0 +1,82 @@
+// Feeds a model from a recorded run. Like the model, it knows no page.
+
+import { clock, duration } from "./format.js";
+import { fitsEvenAxis } from "./line.js";
+import { Model, WAYS } from "./model.js";
+
+/** @type {() => Model} Returns a model for recordings. Their file is in memory anyway, so it forgets nothing. */
+export const recordedModel = () => Object.assign(new Model({ blocks: Infinity, arrivals: Infinity }), { allTell: true });
+
+/** How long a block took to all, in ms; 0 where the last came so late that a time line to there would show nothing else. */
+const evenSpan = waits => fitsEvenAxis(waits) ? waits.at(-1) : 0;
+
+/** The grid of a short run has so many columns. */
+const LEAST_SPAN = 12;
+
+/** A run, as web.Run in Go has it, which fills a model up to a time. Times are in ms from when it began. */
+export class Recording {
+	at = 0;
+	/** @type {import("./cells.js").Range} */
+	range;
+	/** @type {import("./gridframe.js").Flag[]} */
+	flags;
+	#run;
+	#model;
+	#arrivals; // in the order of time
+	#next = 0;
+	#blocks = 0;
+
+	constructor(run, model) {
+		this.#run = run;
+		this.#model = model;
+		this.#arrivals = run.arrivals.map(([block, peer, way, from, hop, micros, arrived]) => ({ block: run.blocks[block], peer, way, from, hop, micros, arrived }))
+			.map(a => Object.assign(a, { at: a.block.at + a.micros / 1000 })).sort((a, b) => a.at - b.at);
+		for (const b of run.blocks) b.waits = [];
+		for (const a of this.#arrivals) {
+			a.newcomer = run.peers[a.peer].joins > a.block.at;
+			if (!a.newcomer) a.block.waits.push(a.micros / 1000);
+			if (WAYS[a.way] === "own") a.block.producer ??= a.peer;
+		}
+
+		const first = run.blocks[0]?.height ?? 1, afterLast = (run.blocks.at(-1)?.height ?? 0) + 1;
+		this.range = { first, span: Math.max(afterLast - first, LEAST_SPAN) };
+		this.flags = (run.events ?? []).map(({ at, text }) => ({ text, height: run.blocks.find(b => b.at >= at)?.height ?? afterLast }));
+		model.noChain = run.no_chain === true;
+
+		this.end = Math.max(1, this.#arrivals.at(-1)?.at ?? 0, run.blocks.at(-1)?.at ?? 0, run.events?.at(-1)?.at ?? 0);
+		this.begin = Math.max(0, Math.min(run.blocks[0]?.at ?? 0, this.end) - this.end * 0.01);
+		this.seek(this.end);
+	}
+
+	now() { return this.#run.start + this.at; }
+	clock = time => this.#run.start ? clock(time) : duration(time - this.#run.start);
+
+	/** Has the model know what had happened by a time. */
+	seek(at) {
+		const { blocks, peers, start } = this.#run;
+		if (at < this.at) {
+			this.#model.forget();
+			[this.#next, this.#blocks] = [0, 0];
+		}
+		this.at = at;
+		const joined = peers.filter(({ joins = 0 }) => joins <= at);
+		this.#model.setMembers(joined.map(({ name, away, joins, unlogged }) => {
+			const gone = away?.find(([from, to]) => from <= at && at < to);
+			return { peer_id: name, height: 0, state: gone ? "dead" : "alive", silent: gone ? (at - gone[0]) * 1e6 : 0, joined: joins ? start + joins : -Infinity, unlogged };
+		}));
+		for (; blocks[this.#blocks]?.at <= at; this.#blocks++) {
+			const b = blocks[this.#blocks];
+			const header = { height: b.height, id: b.id, time: new Date(start + b.at).toISOString(), txs: b.txs || NaN, bytes: b.bytes };
+			this.#model.addBlock({ header }, peers[b.producer]?.name ?? "");
+			Object.assign(this.#model.block(b.height), { time: start + b.at, span: evenSpan(b.waits) }); // a date has only whole ms
+		}
+		const first = this.#next;
+		while (this.#arrivals[this.#next]?.at <= at) this.#next++;
+		this.#model.addArrivals(this.#arrivals.slice(first, this.#next).map(a => ({
+			peer_id: peers[a.peer].name, reporter: peers[a.peer].name, height: a.block.height, id: a.block.id,
+			via: WAYS[a.way] ?? "", from: peers[a.from]?.name ?? "", hop: a.hop, latency: a.micros * 1000,
+			arrived: a.arrived === undefined ? null : a.arrived * 1000, newcomer: a.newcomer,
+		})));
+		this.#model.setStatus({ height: this.#model.top, ready: true, base: 1 });
+	}
+}

@@ -25,22 +25,22 @@ func TestActionsDecideWhoIsAway(t *testing.T) {
 		{
 			"a cut and a kill overlap",
 			[]actionlog.Action{do(10, actionlog.Cut, 2, all[:2], all[2:]), do(20, actionlog.Kill, 2), do(30, actionlog.Heal, 2, all), do(40, actionlog.Start, 2)},
-			"[{ [] 0} { [] 0} { [[10 40]] 0}]", "[{10 cut peer 2} {20 kill peer 2} {30 heal peer 2} {40 start peer 2}]",
+			"[{ [] 0 []} { [] 0 []} { [[10 40]] 0 []}]", "[{10 cut peer 2} {20 kill peer 2} {30 heal peer 2} {40 start peer 2}]",
 		},
 		{
 			"the smaller side makes blocks",
 			[]actionlog.Action{do(10, actionlog.Cut, 0, all[:1], all[1:])},
-			"[{ [] 0} { [[10 end]] 0} { [[10 end]] 0}]", "[{10 cut peer 0}]",
+			"[{ [] 0 []} { [[10 end]] 0 []} { [[10 end]] 0 []}]", "[{10 cut peer 0}]",
 		},
 		{
 			"no side makes blocks",
 			[]actionlog.Action{do(10, actionlog.Cut, 0, all[:1], all[1:]), do(30, actionlog.Heal, 0, all)},
-			"[{ [[10 30]] 0} { [] 0} { [] 0}]", "[{10 cut peer 0} {30 heal peer 0}]",
+			"[{ [[10 30]] 0 []} { [] 0 []} { [] 0 []}]", "[{10 cut peer 0} {30 heal peer 0}]",
 		},
 		{
 			"a pause before the first block, and a newcomer",
 			[]actionlog.Action{do(-10, actionlog.Pause, 1), do(20, actionlog.Add, 2), do(30, actionlog.Resume, 1)},
-			"[{ [] 0} { [[-10 30]] 0} { [] 20}]", "[{20 add peer 2} {30 resume peer 1}]",
+			"[{ [] 0 []} { [[-10 30]] 0 []} { [] 20 []}]", "[{20 add peer 2} {30 resume peer 1}]",
 		},
 	} {
 		run := web.Run{Start: start, Peers: make([]web.Peer, len(all)), Blocks: []web.Block{{At: 50}}, Arrivals: []web.Arrival{{Peer: 0, Way: "own"}}}

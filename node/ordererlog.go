@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"grapevine/internal/text/logline"
 	"grapevine/p2p/wire"
 )
 
@@ -52,7 +53,7 @@ func (l *ordererLog) logOrderers(s *ordererStatus) {
 	}
 	l.leader = s.leader
 	if !s.logsLeader {
-		l.monitor.log.Info("the orderers have a leader", "height", l.monitor.ledger.Tip().Height, "leader", s.leader, "orderers", len(s.orderers))
+		l.monitor.log.Info(logline.LeaderKnown, "height", l.monitor.ledger.Tip().Height, "leader", s.leader, "orderers", len(s.orderers))
 	}
 }
 

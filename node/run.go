@@ -100,7 +100,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if !errors.Is(err, diskwatch.ErrLost) { // otherwise each part only repeats that
 		err = errors.Join(err, closeErr)
 	}
-	n.cfg.Logger.Info("node stopped", "height", n.ledger.Tip().Height, "err", err)
+	n.cfg.Logger.Info(logline.NodeStopped, "height", n.ledger.Tip().Height, "err", err)
 	return err
 }
 

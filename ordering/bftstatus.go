@@ -11,6 +11,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/ordering/bft"
+	"grapevine/internal/text/logline"
 )
 
 // BFTStatus describes an orderer of BFT. It must not be modified.
@@ -99,7 +100,7 @@ func (m *bftMember) noteRoundChange(now time.Time, e bft.RoundChanged) {
 	changes[reason.name]++
 	m.history.last, m.history.changes = &RoundChange{now, e.Height, e.Round, e.From, e.To, reason.name, reason.why}, changes
 	m.history.loggedLeader = e.To
-	m.cfg.Logger.Info("the orderers replace their leader", "height", e.Height, "round", e.Round, "old", genesis.PeerID(e.From), "leader", genesis.PeerID(e.To), "why", reason.why)
+	m.cfg.Logger.Info(logline.LeaderReplaced, "height", e.Height, "round", e.Round, "old", genesis.PeerID(e.From), "leader", genesis.PeerID(e.To), "why", reason.why)
 }
 
 func (m *bftMember) noteEquivocation(now time.Time, e *bft.Equivocation) {
@@ -159,7 +160,7 @@ func (m *bftMember) report(now time.Time, state *chain.State, old *ReplicaStatus
 	}
 	if s.Round == 0 && next.Leader != h.loggedLeader && next.Absent == "" && m.caughtUp {
 		h.loggedLeader = next.Leader
-		m.cfg.Logger.Info("the orderers have a leader", "height", state.Tip.Height, "leader", genesis.PeerID(next.Leader), "orderers", len(m.rules.Orderers))
+		m.cfg.Logger.Info(logline.LeaderKnown, "height", state.Tip.Height, "leader", genesis.PeerID(next.Leader), "orderers", len(m.rules.Orderers))
 	}
 	return next
 }

@@ -8,6 +8,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/text/logline"
 	"grapevine/ordering/raft"
 	"grapevine/ordering/wal"
 )
@@ -182,7 +183,7 @@ func (r *raftMember) report(now time.Time, state *chain.State, old *ReplicaStatu
 		r.cfg.Logger.Warn("the orderer has repaired its Raft log", "height", state.Tip.Height, "why", next.Repaired)
 	}
 	if next.Leader != old.Leader && next.Leader != (block.PublicKey{}) {
-		r.cfg.Logger.Info("the orderers have a leader", "height", state.Tip.Height, "leader", genesis.PeerID(next.Leader), "term", next.Term, "orderers", len(next.Orderers)+1)
+		r.cfg.Logger.Info(logline.LeaderKnown, "height", state.Tip.Height, "leader", genesis.PeerID(next.Leader), "term", next.Term, "orderers", len(next.Orderers)+1)
 	}
 	return next
 }

@@ -220,7 +220,8 @@ func (h *Host) dialEnded(now time.Time, p peer.ID, err error) {
 	h.noteDialFailure(p, err)
 
 	isMissingFellow := h.cfg.isFellow(p) && h.table.neighbourLink(wire.PeerID(p.String())) == nil
-	if (h.addrs.isBootstrap(p) || isMissingFellow) && h.dials.shouldLog(p) {
+	isNeeded := h.addrs.isBootstrap(p) || isMissingFellow
+	if isNeeded && !h.hasLeft(p) && h.dials.shouldLog(p) {
 		h.log.Warn("cannot connect", "peer", p.String(), "err", err, "again", "goes on trying; is the peer running, its address right, and our identity admitted?")
 	}
 }

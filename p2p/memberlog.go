@@ -25,22 +25,39 @@ var memberMessages = map[membership.State]string{
 
 // memberLog logs the changes of members' states. Its zero value is ready to use.
 type memberLog struct {
-	windowEnd time.Time                // zero: no window is open
-	lines     int                      // number of lines in this window
-	omitted   map[membership.State]int // the other changes in this window, by the new state
+	windowEnd time.Time      // zero: no window is open
+	lines     map[bool]int   // number of lines in this window, by whether they are about joins
+	omitted   map[string]int // the other changes in this window, by their messages
 }
 
-// add logs or counts a change. Members is the number of live members.
-func (m *memberLog) add(now time.Time, log *slog.Logger, e membership.StateChanged, members int) {
+// hasRoomFor reports whether a change gets a line, and otherwise counts it. Joins have room of their own, so that the start of
+// a network hides no failure.
+func (m *memberLog) hasRoomFor(now time.Time, message string) bool {
 	if m.windowEnd.IsZero() {
-		m.windowEnd = now.Add(memberLogWindow)
-		m.omitted = map[membership.State]int{}
+		*m = memberLog{windowEnd: now.Add(memberLogWindow), lines: map[bool]int{}, omitted: map[string]int{}}
 	}
-	if m.lines == maxMemberLines {
-		m.omitted[e.State]++
+
+	isJoin := message == logline.MemberJoined
+	if m.lines[isJoin] == maxMemberLines {
+		m.omitted[message]++
+		return false
+	}
+	m.lines[isJoin]++
+	return true
+}
+
+// joined logs or counts a new member. Members is the number of live members.
+func (m *memberLog) joined(now time.Time, log *slog.Logger, e membership.Joined, members int) {
+	if m.hasRoomFor(now, logline.MemberJoined) {
+		log.Info(logline.MemberJoined, "peer", PeerIDFromKey(e.Key), "members", members)
+	}
+}
+
+// add logs or counts a change of a member's state.
+func (m *memberLog) add(now time.Time, log *slog.Logger, e membership.StateChanged, members int) {
+	if !m.hasRoomFor(now, memberMessages[e.State]) {
 		return
 	}
-	m.lines++
 
 	attrs := []any{"peer", PeerIDFromKey(e.Key)}
 	if e.State == membership.Suspect || e.State == membership.Dead {
@@ -60,8 +77,8 @@ func (m *memberLog) tick(now time.Time, log *slog.Logger, members int) {
 
 	if len(m.omitted) > 0 {
 		log.Info(logline.MembersChanged,
-			"suspect", m.omitted[membership.Suspect], "dead", m.omitted[membership.Dead],
-			"left", m.omitted[membership.Left], "back", m.omitted[membership.Alive], "members", members)
+			"joined", m.omitted[logline.MemberJoined], "suspect", m.omitted[logline.MemberSuspect], "dead", m.omitted[logline.MemberDead],
+			"left", m.omitted[logline.MemberLeft], "back", m.omitted[logline.MemberBack], "members", members)
 	}
 	*m = memberLog{}
 }

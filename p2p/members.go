@@ -253,6 +253,7 @@ func (h *Host) startMembership(now time.Time) error {
 		MayDial:      h.admission.mayDial,
 		Drain:        true,
 		ReportStates: true,
+		ReportJoins:  true,
 	}
 	for _, info := range h.addrs.bootstrap {
 		key, err := keyOf(info.ID)
@@ -328,6 +329,8 @@ func (h *Host) applyMembership(now time.Time) error {
 		case membership.StateChanged:
 			h.table.setDead(PeerIDFromKey(e.Key), e.State == membership.Dead)
 			h.memberLog.add(now, h.log, e, h.members.Size())
+		case membership.Joined:
+			h.memberLog.joined(now, h.log, e, h.members.Size())
 		case membership.Equivocation:
 			h.log.Warn("member signs two records under one version", "peer", PeerIDFromKey(e.Key))
 		case membership.EventReceived:
@@ -396,6 +399,13 @@ func (h *Host) reportDialFailure(now time.Time, id peer.ID) {
 	if key, err := keyOf(id); err == nil {
 		h.members.DialFailed(now, key)
 	}
+}
+
+// hasLeft reports whether a member has stopped cleanly, which explains why it cannot be reached.
+func (h *Host) hasLeft(id peer.ID) bool {
+	key, err := keyOf(id)
+	state, isKnown := h.members.State(key)
+	return err == nil && isKnown && state == membership.Left
 }
 
 func (a addresses) isBootstrap(id peer.ID) bool {

@@ -45,6 +45,8 @@ type Config struct {
 	Drain bool
 	// ReportStates turns the effect StateChanged on.
 	ReportStates bool
+	// ReportJoins turns the effect Joined on.
+	ReportJoins bool
 }
 
 // The defaults of Config.

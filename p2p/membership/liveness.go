@@ -43,7 +43,18 @@ func (c *Core) markVerified(now time.Time, m *member) {
 	c.view.change(m, func() { m.verified = true })
 	c.events.deliver(now, m, nil)
 	c.selection.selectSoon(now)
+
+	isNewcomer := m.Incarnation > c.cfg.Incarnation && !m.departed()
+	if c.cfg.ReportJoins && isNewcomer {
+		c.net.emit(Joined{m.Owner})
+	}
 }
+
+// Joined reports a new, verified member that has started after this peer, if incarnations are times. The members that a
+// starting peer finds have joined earlier. See Config.ReportJoins.
+type Joined struct{ Key block.PublicKey }
+
+func (Joined) effect() {}
 
 // Reached reports that a peer has answered at an address, but has then closed the connection.
 func (c *Core) Reached(now time.Time, k block.PublicKey, addr string) {

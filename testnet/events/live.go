@@ -301,7 +301,7 @@ func (l *liveMembership) applyEffects(w *world, p *peer) bool {
 			}
 		case membership.Persist:
 			d.incarnation = x.Incarnation
-		case membership.EventReceived, membership.Equivocation, membership.TagsChanged: // ignored
+		case membership.EventReceived, membership.Equivocation, membership.Joined, membership.TagsChanged: // ignored
 		}
 	}
 	return len(list) > 0

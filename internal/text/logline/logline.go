@@ -8,7 +8,9 @@ package logline
 const (
 	BlockAccepted = "block accepted" // its attributes are those of arrival.Accepted.Attrs
 	NodeStarted   = "node started"
-	PeerCutOff    = "peer cut off" // the attribute "peer" is the peer's ID; the other attributes describe the reason
+	NodeStopped   = "node stopped"
+	GossipChanged = "gossip changed" // its attributes are the settings mode, fanout, pull_every and log_gossip
+	PeerCutOff    = "peer cut off"   // the attribute "peer" is the peer's ID; the other attributes describe the reason
 )
 
 // The lines of the setting log_gossip. Their attribute "id" is a block's short ID. docs/log-messages.md lists the others.
@@ -22,9 +24,16 @@ const (
 
 // The lines about members' states. The attribute "peer" is the member's ID.
 const (
+	MemberJoined   = "member has joined"
 	MemberSuspect  = "member is suspect"
 	MemberDead     = "member is dead"
 	MemberLeft     = "member has left"
 	MemberBack     = "member is back"
 	MembersChanged = "more members have changed" // counts the changes that have no lines of their own
+)
+
+// The lines about the leader, whose ID is in the attribute "leader".
+const (
+	LeaderKnown    = "the orderers have a leader"
+	LeaderReplaced = "the orderers replace their leader"
 )

@@ -159,7 +159,9 @@ type Status struct {
 	Name       string // as in Member
 	Software   string
 	Mode       string
-	Fanout     int      // 0: computed from the network's size
+	Fanout     int           // 0: computed from the network's size
+	PullEvery  time.Duration // 0: the default
+	LogGossip  bool
 	Addrs      []string // multiaddrs on which the node listens, with its peer ID
 	Neighbours int
 	Started    time.Time

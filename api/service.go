@@ -301,6 +301,8 @@ func (n *node) status() *apipb.GetStatusResponse {
 		PoolBytes:  uint64(size),
 		Mode:       own.Mode,
 		Fanout:     uint32(own.Fanout),
+		PullEvery:  int64(own.PullEvery),
+		LogGossip:  own.LogGossip,
 		Addrs:      own.Addrs,
 		Started:    timeView(own.Started),
 		Ready:      true,

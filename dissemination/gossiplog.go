@@ -11,7 +11,7 @@ import (
 )
 
 // gossipLog logs the pushes, duplicates and pulls among the core's messages. The loop owns it, and has none unless
-// Config.LogGossip is set.
+// Gossip.Log is set.
 type gossipLog struct {
 	log    *slog.Logger
 	blocks *blockTable

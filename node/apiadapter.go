@@ -89,13 +89,16 @@ func (n *Node) status() api.Status {
 	now := time.Now()
 	o := n.monitor.status(now)
 	throughput := n.throughput()
+	gossip := n.Gossip()
 
 	return api.Status{
 		PeerID:     string(n.ID()),
 		Name:       n.nameOf(n.ID()),
 		Software:   n.cfg.Software,
-		Mode:       n.cfg.Protocol.Fresh.Mode.String(),
-		Fanout:     n.cfg.Protocol.Fresh.Fanout,
+		Mode:       gossip.Mode.String(),
+		Fanout:     gossip.Fanout,
+		PullEvery:  gossip.PullEvery,
+		LogGossip:  gossip.Log,
 		Addrs:      n.Addrs(),
 		Neighbours: len(n.Neighbours()),
 		Started:    n.started,

@@ -3997,6 +3997,8 @@ type GetStatusResponse struct {
 	Fanout           uint32                 `protobuf:"varint,35,opt,name=fanout,proto3" json:"fanout,omitempty"`                                               // the setting fanout: to how many neighbours a block is pushed; 0: computed from the network's size
 	PromptRefusals   bool                   `protobuf:"varint,36,opt,name=prompt_refusals,json=promptRefusals,proto3" json:"prompt_refusals,omitempty"`         // the node knows prompt_refusals and ids of SubmitTxsRequest; false in releases up to 0.7.0
 	MemoryLimitBytes int64                  `protobuf:"varint,37,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"` // the limit from which the node's buffers follow; 0: there is none
+	PullEvery        int64                  `protobuf:"varint,38,opt,name=pull_every,json=pullEvery,proto3" json:"pull_every,omitempty"`                        // the setting pull_every, in ns; 0: its default
+	LogGossip        bool                   `protobuf:"varint,39,opt,name=log_gossip,json=logGossip,proto3" json:"log_gossip,omitempty"`                        // the node logs each push and pull
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4288,6 +4290,20 @@ func (x *GetStatusResponse) GetMemoryLimitBytes() int64 {
 		return x.MemoryLimitBytes
 	}
 	return 0
+}
+
+func (x *GetStatusResponse) GetPullEvery() int64 {
+	if x != nil {
+		return x.PullEvery
+	}
+	return 0
+}
+
+func (x *GetStatusResponse) GetLogGossip() bool {
+	if x != nil {
+		return x.LogGossip
+	}
+	return false
 }
 
 // BFTStatus is what an orderer of BFT has seen since its start.
@@ -6201,7 +6217,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x03txs\x18\x02 \x01(\rR\x03txs\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\rR\x05bytes\x12\x1a\n" +
 	"\bproducer\x18\x04 \x01(\tR\bproducer\"\x12\n" +
-	"\x10GetStatusRequest\"\xd6\b\n" +
+	"\x10GetStatusRequest\"\x94\t\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1a\n" +
 	"\bsoftware\x18\x02 \x01(\tR\bsoftware\x12\x19\n" +
@@ -6247,7 +6263,11 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\bordering\x18\" \x01(\tR\bordering\x12\x16\n" +
 	"\x06fanout\x18# \x01(\rR\x06fanout\x12'\n" +
 	"\x0fprompt_refusals\x18$ \x01(\bR\x0epromptRefusals\x12,\n" +
-	"\x12memory_limit_bytes\x18% \x01(\x03R\x10memoryLimitBytes\"\xdc\x01\n" +
+	"\x12memory_limit_bytes\x18% \x01(\x03R\x10memoryLimitBytes\x12\x1d\n" +
+	"\n" +
+	"pull_every\x18& \x01(\x03R\tpullEvery\x12\x1d\n" +
+	"\n" +
+	"log_gossip\x18' \x01(\bR\tlogGossip\"\xdc\x01\n" +
 	"\tBFTStatus\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\rR\x05round\x12:\n" +
 	"\vlast_change\x18\x02 \x01(\v2\x19.grapevine.v1.RoundChangeR\n" +

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/cmd/peer/internal/systemd"
+	"grapevine/dissemination"
 	"grapevine/internal/client/apicall"
 	"grapevine/ledger"
 	"grapevine/node"
@@ -74,27 +75,33 @@ func (h sighupHandler) handle(ctx context.Context, closed, reload func()) {
 
 // startedNode is a running node with its settings, some of which can be reloaded.
 type startedNode struct {
-	systemd  *systemd.Notifier
-	settings *settings      // the settings in force
-	flags    *pflag.FlagSet // the command's flags, which override config.toml
-	cfg      node.Config
-	level    *slog.LevelVar             // log level
-	setHosts func(names []string) error // sets the host names of the API
-	setKeep  func(ledger.Keep)          // sets how much of the chain the node keeps
-	setTags  func(set map[string]string, remove ...string) error
+	systemd   *systemd.Notifier
+	settings  *settings      // the settings in force
+	flags     *pflag.FlagSet // the command's flags, which override config.toml
+	cfg       node.Config
+	level     *slog.LevelVar             // log level
+	setHosts  func(names []string) error // sets the host names of the API
+	setKeep   func(ledger.Keep)          // sets how much of the chain the node keeps
+	setTags   func(set map[string]string, remove ...string) error
+	setGossip func(dissemination.Gossip) error
 }
 
 // reloadable returns the keys of the settings that can change while the node runs, each with a function that applies the
 // new value.
 func (r *startedNode) reloadable() map[string]func(loaded *settings) error {
 	return map[string]func(*settings) error{
+		"mode":       r.reloadGossip,
+		"fanout":     r.reloadGossip,
+		"pull_every": r.reloadGossip,
+		"log_gossip": r.reloadGossip,
 		"log_level": func(loaded *settings) error {
 			level, err := parseLevel(loaded.LogLevel)
-			if err == nil {
-				r.level.Set(level)
-				r.settings.LogLevel = loaded.LogLevel
+			if err != nil {
+				return err
 			}
-			return err
+			r.level.Set(level)
+			r.settings.LogLevel = loaded.LogLevel
+			return r.reloadGossip(loaded) // the level debug implies log_gossip
 		},
 		"keep": func(loaded *settings) error {
 			r.setKeep(loaded.Keep)
@@ -117,6 +124,19 @@ func (r *startedNode) reloadable() map[string]func(loaded *settings) error {
 			return err
 		},
 	}
+}
+
+// reloadGossip applies all settings of push and pull at once, so that no block meets a mixture of old and new ones.
+func (r *startedNode) reloadGossip(loaded *settings) error {
+	if err := r.setGossip(loaded.gossip()); err != nil {
+		return err
+	}
+
+	r.settings.Fresh.Mode = loaded.Fresh.Mode
+	r.settings.Fresh.Fanout = loaded.Fresh.Fanout
+	r.settings.Fresh.PullEvery = loaded.Fresh.PullEvery
+	r.settings.LogGossip = loaded.LogGossip
+	return nil
 }
 
 // reload reads the settings again, applies the reloadable ones, and logs the names of those that need a restart.

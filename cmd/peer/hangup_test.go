@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/dissemination"
 	"grapevine/ledger"
 )
 
@@ -37,6 +38,7 @@ func TestSettingsAreReadAnew(t *testing.T) {
 	var kept ledger.Keep
 	r := &startedNode{settings: s, flags: flags, cfg: cfg, level: new(slog.LevelVar), setHosts: func(names []string) error { hosts = names; return nil }}
 	r.setKeep = func(k ledger.Keep) { kept = k }
+	r.setGossip = func(dissemination.Gossip) error { return nil }
 	r.cfg.Logger = newLogger(&log, "text", r.level)
 	for _, step := range []struct {
 		config string

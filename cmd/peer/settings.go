@@ -133,7 +133,7 @@ func (s *settings) table() []setting {
 		{"log_level", cli.Text(&s.LogLevel, "debug", "info", "warn", "error"), "minimum severity of log lines: debug, info, warn or error"},
 		{"log_format", cli.Text(&s.LogFormat, "text", "json"), "format of the log on standard error: text or json"},
 		{"log_blocks", cli.Text(&s.LogBlocks, "auto", "all", "summary"), "lines about accepted blocks: all; summary, which is one line a second above ten blocks a second; or auto, which is summary in text and all in JSON"},
-		{"log_gossip", cli.Bool(&s.LogGossip), "log each push of a block, each duplicate, and each pull with its digest and answer, at the level info; a start at the level debug implies it"},
+		{"log_gossip", cli.Bool(&s.LogGossip), "log each push of a block, each duplicate, and each pull with its digest and answer, at the level info; the level debug implies it"},
 		{"block_timeout", cli.Duration(&s.BlockTimeout), "orderer: time from the arrival of a block's first transaction until the block is cut, unless it is full; 0s: as soon as the network is ready for a block"},
 		{"round_timeout", cli.Duration(&s.RoundTimeout), "orderer with BFT: the shortest wait for a block before the leader is replaced, which grows while blocks take longer; should be the same for all orderers; 0s means 1s, or block_timeout plus 700ms if that is set"},
 		{"block_max_txs", cli.Count(&s.BlockMaxTxs, 0, math.MaxInt32), "orderer: maximum number of transactions in a block; 0: blocks grow with the backlog, up to the network's limit"},

@@ -217,6 +217,16 @@ func (e *Engine) Pending() int { return len(e.above) }
 // its key.
 func (e *Engine) SetPullHeaders(on bool) { e.pullHeaders = on }
 
+// SetGossip replaces the settings Mode, Fanout and PullEvery of the Config.
+func (e *Engine) SetGossip(now time.Time, mode Mode, fanout int, pullEvery time.Duration) {
+	e.cfg.Mode = mode
+	e.cfg.Fanout = fanout
+	e.cfg.PullEvery = cmp.Or(pullEvery, DefaultPullEvery)
+
+	e.puller.schedulePull(now)
+	e.puller.watchGap(now)
+}
+
 // SetOrderers sets the network's orderers.
 func (e *Engine) SetOrderers(o message.Orderers) { e.orderers = o }
 

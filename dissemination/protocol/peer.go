@@ -104,6 +104,12 @@ func (p *Peer) FirstAvailable() uint64 {
 // this: see fresh.Engine.SetPullHeaders.
 func (p *Peer) SetPullHeaders(on bool) { p.fresh.SetPullHeaders(on) }
 
+// SetGossip replaces the settings Mode, Fanout and PullEvery of Config.Fresh.
+func (p *Peer) SetGossip(now time.Time, mode fresh.Mode, fanout int, pullEvery time.Duration) {
+	p.fresh.SetGossip(now, mode, fanout, pullEvery)
+	p.spread.SetPullOnly(mode == fresh.PullOnly)
+}
+
 // SetOrderers sets the network's orderers.
 func (p *Peer) SetOrderers(o message.Orderers) {
 	if o.NeedSeal != p.seals.needed { // the blocks that wait for a seal are forgotten

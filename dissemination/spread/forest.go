@@ -185,7 +185,36 @@ func (s *Spreader) removeForest(f *forest) {
 	}
 }
 
-// join begins this peer's part in an orderer's own forest, unless the network is a full mesh. Neighbours may have
+// SetPullOnly replaces Config.PullOnly. This peer leaves all trees, or joins them.
+func (s *Spreader) SetPullOnly(on bool) {
+	if on == s.cfg.PullOnly {
+		return
+	}
+
+	s.cfg.PullOnly = on
+	for _, f := range s.forests {
+		f.leave() // the orderer may have assigned stripes to a peer that only pulls
+		f.join()
+	}
+}
+
+// leave forgets this peer's part in the trees. Unless the network is a full mesh, its parents and children are told.
+func (f *forest) leave() {
+	if !f.fullMesh() {
+		to := f.idsOf(f.includes)
+		f.sendAll(to, &message.Graft{Forest: f.id, Prune: message.AllStripes})
+		f.sendAll(to, &message.Stripes{Forest: f.id, Latencies: noRoutes()})
+	}
+
+	for _, n := range f.peers {
+		*f.link(n) = treeLink{}
+	}
+	empty := newForest(f.view, f.shared, f.id)
+	empty.index, empty.root, empty.movedAt = f.index, f.root, f.movedAt
+	*f = *empty
+}
+
+// join begins this peer's part in a forest, unless the network is a full mesh. Neighbours may have
 // advertised their latencies before this peer knew the orderer or the size of the network, so it asks them again.
 func (f *forest) join() {
 	if f.fullMesh() || f.cfg.PullOnly {

@@ -104,8 +104,8 @@ func TestLargeLives(t *testing.T) {
 	if explore.Fixed() && !t.Failed() && (counts[switchAction] == 0 || counts["markers"] == 0 || counts[rollBackAction] == 0) {
 		t.Error("the lives lack a switch to BFT, markers or an old copy of an orderer")
 	}
-	if explore.Fixed() && !t.Failed() && counts[stepDownAction] == 0 {
-		t.Error("the lives lack a leader that steps down")
+	if explore.Fixed() && !t.Failed() && (counts[stepDownAction] == 0 || counts[gossipAction] == 0) {
+		t.Error("the lives lack a leader that steps down, or changes of the gossip")
 	}
 	if explore.Fixed() && !t.Failed() && (counts[accessAction] == 0 || counts[guestAction] == 0 || counts["transactions of the guest"] == 0) {
 		t.Error("the lives lack changes of the writers")
@@ -214,6 +214,7 @@ func generate(seed uint64) (setup, []step) {
 	if seed%7 == 6 {
 		steps = addBlockRules(rng, steps)
 	}
+	steps = addGossip(seed, steps)
 	return s, steps
 }
 

@@ -18,6 +18,8 @@ Usage: scripts/testnet.sh COMMAND [FLAGS]
   load --rate R --duration D --size B
   watch                     the blocks as they spread
   logs [PEER…] [-f]         the peers' logs
+     [--height 10-12] [--since 5m] [--events]            only some lines
+  set [PEER…] FLAGS         change mode, fanout, pull-every or log-gossip
   add [--through PEER]      a new peer joins through one member
   kill PEER… | stop PEER…   crash peers; stop them cleanly
   start PEER…               start them again

@@ -15,6 +15,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/client/apicall"
 	"grapevine/internal/text/errkind"
+	"grapevine/testnet/local"
 )
 
 // keyFlag adds the flag --key, whose default can be set by an environment variable.
@@ -32,7 +33,7 @@ func loadClientKey(cmd *cobra.Command, path string, hasWriters func() bool) (sig
 	isMissing := errors.Is(err, fs.ErrNotExist)
 	if isMissing && hasWriters() {
 		return sig.Key{}, errkind.Refusedf("the key file %s does not exist, and a new key is not a writer in this network: "+
-			"name a writer's key file with --key", path)
+			"name a writer's key file with --key%s", path, testnetKeyHint(cmd))
 	}
 
 	key, err := sig.LoadOrCreateKey(path)
@@ -40,6 +41,18 @@ func loadClientKey(cmd *cobra.Command, path string, hasWriters func() bool) (sig
 		fmt.Fprintf(cmd.ErrOrStderr(), "created a new key in %s: the sender is %s\n", path, genesis.PeerID(key.Public()))
 	}
 	return key, err
+}
+
+// testnetKeyHint returns the end of a sentence that names a writer's key, if a command connects to a testnet's peer.
+func testnetKeyHint(cmd *cobra.Command) string {
+	if !cmd.Flags().Changed("dir") && !cmd.Flags().Changed("peer") {
+		return ""
+	}
+	n, err := local.Open(cmd.Flags().Lookup("dir").Value.String())
+	if err != nil {
+		return ""
+	}
+	return ", such as the testnet's " + cli.ShellQuoted(n.KeyPath())
 }
 
 // listsWriters reports whether only listed keys may write in a node's network. It returns false if the node does not tell.

@@ -2,7 +2,10 @@ package main
 
 import (
 	"regexp"
+	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 
 	"grapevine/cmd/internal/cli"
 )
@@ -20,13 +23,28 @@ func TestHelpBeginsWithWhatIsUsual(t *testing.T) {
 		"":           `this machine:\n  testnet .*\n  init .*\n  backup `,
 		"init":       `Usual flags:\s+--home .*--genesis .*Other flags:.*--fanout `,
 		"start":      `Usual flags:\s+--home .*Other flags:.*--reset-lock `,
-		"testnet up": `Usual flags:\s+-n, --peers .*Other flags:.*--alone `,
+		"testnet up": `Usual flags:\s+-n, --peers .*--mode .*--fanout .*--latency .*peer testnet up --help-all\n$`,
 	} {
 		help := peerIn(t, "", command+" --help").Want(t, cli.ExitOK).Out
 		if !regexp.MustCompile("(?s)" + order).MatchString(help) {
 			t.Errorf("peer %s --help does not match %s:\n%s", command, order, help)
 		}
 	}
+}
+
+func TestHelpOfUpFitsOnTwoScreensAndLeadsToAllFlags(t *testing.T) {
+	const screen = 24
+	short := peer(t, "testnet", "up", "--help").Want(t, cli.ExitOK).Out
+	if lines := strings.Count(short, "\n"); lines > 2*screen {
+		t.Errorf("the help has %d lines, want at most %d:\n%s", lines, 2*screen, short)
+	}
+
+	all := peer(t, "testnet", "up", "--help-all").Want(t, cli.ExitOK).Out
+	testnetUp().Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden && !strings.Contains(all, "--"+f.Name+" ") {
+			t.Errorf("--help-all lacks --%s", f.Name)
+		}
+	})
 }
 
 func TestUnknownSubcommandGetsASuggestion(t *testing.T) {

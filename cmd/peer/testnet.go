@@ -32,7 +32,7 @@ func testnetCommand() *cobra.Command {
   peer testnet down`,
 		testnetUp(), testnetStatus(), testnetSubmit(), testnetLoad(), testnetWatch(), testnetLogs(),
 		testnetAdd(), testnetKill(), testnetStop(), testnetStart(), testnetPause(), testnetResume(),
-		testnetCut(), testnetLink(), testnetHeal(),
+		testnetCut(), testnetLink(), testnetHeal(), testnetSet(),
 		testnetStory(), testnetReport(), testnetCheck(), testnetDown(),
 		labCommand("run", "run", "--world", "processes"))
 	cmd.Long = `Run networks of peer processes on the loopback interface. The peers are numbered from 0,
@@ -126,12 +126,14 @@ func (n *network) close() {
 }
 
 const testnetUpHelp = `Create a testnet in the directory --dir and start it, or start the testnet that the
-directory already has. The command exits when every peer is ready and connected to every
-other peer. If a peer fails, the command prints the end of the peer's log, and stops all
+directory already has. The command exits when all peers are ready and connected.
+
+If a peer fails, the command prints the end of the peer's log, and stops all
 peers. Settings given as flags are written into the config.toml of every peer of a new
 testnet. An existing one keeps its chain, and accepts new values of --mode, --fanout,
 --pull-every, --catchup, --log-level, --log-gossip and the links. They remain until you
-change them again, as with --log-gossip=false.
+change them again, as with --log-gossip=false. While the testnet runs, peer testnet set changes
+its gossip.
 
 With --latency, --jitter, --bandwidth, --loss or --queue the peers send through emulated links, which
 peer testnet cut, link and heal can change. Such peers use only QUIC, and reach only each
@@ -146,13 +148,9 @@ For the chain's own services, {gateway} stands for the HOST:PORT of the peer's A
 {grpc} and {rest} for free ones.`
 
 const testnetUpExamples = `  peer testnet up -n 7
-  peer testnet up --latency 50ms --bandwidth 20mbit --loss 1%
-  peer testnet down && peer testnet up --log-gossip
-  peer testnet up --orderers 4
-  peer testnet up --orderers 4 --ordering raft
-  peer testnet up --base-port 9800 && peer status --api 127.0.0.1:9802
-  peer testnet up --dir /tmp/pull -n 5 --mode pull --block-timeout 100ms
-  peer testnet up -n 4 --app 'abci-cli kvstore --address {address} --persist {dir}'`
+  peer testnet up --orderers 4 --latency 50ms --bandwidth 20mbit --loss 1%
+  peer testnet up --dir /tmp/pull -n 5 --mode pull --pull-every 200ms
+  peer testnet up --app 'abci-cli kvstore --address {address} --persist {dir}'`
 
 func testnetUp() *cobra.Command {
 	cmd := &cobra.Command{
@@ -163,7 +161,7 @@ func testnetUp() *cobra.Command {
 		Args:    noUpArguments,
 	}
 	dir := dirFlag(cmd)
-	cli.UsualFlags(cmd, "peers", "orderers", "dir", "app", "fresh", "base-port", "latency", "bandwidth", "loss", "log-gossip")
+	cli.ShortHelp(cmd, "peers", "orderers", "mode", "fanout", "pull-every", "log-gossip", "latency", "bandwidth", "loss", "app", "dir", "fresh")
 	cfg := local.Config{Orderers: 1, Settings: map[string]string{}}
 	peers := 7
 	cmd.Flags().VarP(cli.Count(&peers, 1, local.MaxPeers), "peers", "n", "number of peers")

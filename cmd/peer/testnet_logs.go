@@ -19,23 +19,39 @@ accepted" for each block, with the way by which the block came (via), the neighb
 and the time since it was made (latency). Lines with >>> show what commands have done to the
 testnet, such as a kill or a cut.
 
+The flags --height, --since, --until and --events select lines, and a line must pass all that
+are given. A time is a duration before now, such as 2m, a time of day,
+such as 19:45:21, or has the form 2027-01-31T19:45:21Z.
+
 The command shortens IDs, and shows names for peer IDs. Except in warnings and errors, it
 omits fields that are zero, false or empty. The complete lines are JSON, in
 DIR/peer-0/peer.log and so on.`,
 		Example: `  peer testnet logs
   peer testnet logs leader --tail 10 --follow
-  peer testnet logs | grep 'block accepted'
+  peer testnet logs --height 10
+  peer testnet logs 0 3 --height 10-12
+  peer testnet logs --events --since 5m
   peer testnet logs 0 --app`,
 	}
 	dir := dirFlag(cmd)
 	cfg := logwatch.LogsConfig{Tail: -1}
 	cmd.Flags().BoolVarP(&cfg.Follow, "follow", "f", false, "continue with new lines, until interrupted")
 	cmd.Flags().Var(cli.Count(&cfg.Tail, -1, 1<<30), "tail", "begin with so many lines from the end of each log; -1: all")
+	cmd.Flags().Var(&cfg.Filter.Heights, "height", "only lines about this block, such as 10, or about a range, such as 10-12 or 10-")
+	cmd.Flags().Var(&cfg.Filter.Since, "since", "only lines from this time on")
+	cmd.Flags().Var(&cfg.Filter.Until, "until", "only lines before this time")
+	cmd.Flags().BoolVar(&cfg.Filter.Events, "events", false, "only actions, starts and stops, changes of members, leaders and gossip, and warnings")
 	cmd.Flags().BoolVar(&cfg.App, "app", false, "show the output of the peers' applications instead")
 
 	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, args []string, n *network) error {
 		if cfg.App && n.AppCommand == "" {
 			return cli.Usagef("--app: the testnet in %s has no applications, so leave the flag out", n.dir)
+		}
+		if cfg.App && cfg.Filter != (logwatch.Filter{}) {
+			return cli.Usagef("--app: the applications' output has no known format, so --height, --since, --until and --events cannot select its lines")
+		}
+		if err := cfg.Filter.Check(); err != nil {
+			return cli.Usagef("%w", err)
 		}
 		for _, arg := range args {
 			i, err := n.peer(cmd.Context(), arg)

@@ -38,6 +38,8 @@ func TestLogsAreShownAndFollowed(t *testing.T) {
 	}
 	n.do(t, "logs", "2").Want(t, cli.ExitNotFound, "0 to 1")
 	n.do(t, "logs", "--app").Want(t, cli.ExitUsage, "no applications")
+	n.do(t, "logs", "--height", "9-3").Want(t, cli.ExitUsage, "--height", "10-12")
+	n.do(t, "logs", "--since", "1m", "--until", "2m").Want(t, cli.ExitUsage, "is not before")
 }
 
 func TestTourExplainsEveryFieldOfAnAcceptedBlock(t *testing.T) {

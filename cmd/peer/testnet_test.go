@@ -383,3 +383,9 @@ func TestRemoveLeavesAKeyThatTheTestnetHasAdopted(t *testing.T) {
 		t.Errorf("the key is gone: %v", err)
 	}
 }
+
+func TestMissingKeyLeadsToThatOfATestnetsWriter(t *testing.T) {
+	testkit.Slow(t)
+	n := newTestnet(t, 1, "--writers", "3")
+	peerIn(t, t.TempDir(), "tx submit hello --dir "+n.dir).Want(t, cli.ExitRefused, filepath.Join(n.dir, "client.key"))
+}

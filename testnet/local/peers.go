@@ -94,12 +94,14 @@ func Start(ctx context.Context, dir string, i int, patience time.Duration, flags
 
 // StartPeers is Start for several peers. It starts all before it waits, since they may need each other for a quorum.
 func StartPeers(ctx context.Context, dir string, peers []int, patience time.Duration, flags ...string) error {
-	return changePeers(dir, peers, (*Network).checkStartable, func(n *Network) error {
+	var network *Network
+	var starts []*Started
+	err := changePeers(dir, peers, (*Network).checkStartable, func(n *Network) error {
+		network = n
 		if err := n.findBinary(); err != nil {
 			return err
 		}
 
-		var starts []*Started
 		for _, i := range peers {
 			s, err := n.restart(ctx, i, flags)
 			if err != nil {
@@ -107,8 +109,14 @@ func StartPeers(ctx context.Context, dir string, peers []int, patience time.Dura
 			}
 			starts = append(starts, s)
 		}
-		return n.awaitCaughtUp(ctx, starts, 1, patience)
+		return nil
 	})
+	if err != nil {
+		return err
+	}
+
+	// The network is unlocked, so that other commands can start the peers that these wait for.
+	return network.awaitCaughtUp(ctx, starts, func() int { return 1 }, patience)
 }
 
 // findBinary turns to this executable, which is a peer program too, if the network's program was moved or deleted.
@@ -139,8 +147,8 @@ func (n *Network) restart(ctx context.Context, i int, flags []string) (*Started,
 	return s, errors.Join(err, n.save())
 }
 
-// awaitCaughtUp waits until started peers are ready, have the others' blocks, and know a number of living members.
-func (n *Network) awaitCaughtUp(ctx context.Context, starts []*Started, living int, patience time.Duration) error {
+// awaitCaughtUp waits until started peers are ready, have the others' blocks, and know as many living members as living returns.
+func (n *Network) awaitCaughtUp(ctx context.Context, starts []*Started, living func() int, patience time.Duration) error {
 	waiting, cancel := context.WithTimeoutCause(ctx, patience, timedOut(patience))
 	defer cancel()
 

@@ -232,12 +232,12 @@ const askTimeout = 2 * time.Second
 
 // await returns when the peer is ready and knows a number of living members, itself included. When the peer's process
 // or ctx ends earlier, the error has the end of the peer's log.
-func (s *Started) await(ctx context.Context, living int) error {
+func (s *Started) await(ctx context.Context, living func() int) error {
 	client := api.Dial(s.Peer.API)
 	defer client.Close()
 	state := "it has not answered yet"
 	for {
-		ready, now := s.ask(ctx, client, living)
+		ready, now := s.ask(ctx, client, living())
 		if ready {
 			return nil
 		}

@@ -6,11 +6,15 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"syscall"
 
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/actionlog"
 	"grapevine/internal/text/amount"
+	"grapevine/internal/text/errkind"
 )
 
 // changeableSettings are the settings that Up changes in an existing network, each with the format of its value in config.toml.
@@ -43,14 +47,41 @@ func inBinaryUnits(settings map[string]string) map[string]string {
 	return settings
 }
 
-// changeSettings writes those of the settings that are changeableSettings into each peer's config.toml.
-func (n *Network) changeSettings(settings map[string]string) error {
+// ChangeSettings writes settings into the config.toml of some peers of the network in dir, and records that as an action. They have the
+// form of Config.Settings, and must be among those that can change. A running peer applies them at Peer.Reload.
+func ChangeSettings(dir string, peers []int, settings map[string]string) error {
+	if fixed := (Config{Settings: settings}).withoutChangeable().Settings; len(fixed) > 0 {
+		return errkind.Usagef("%s cannot change in an existing testnet", strings.Join(asFlags(fixed), " "))
+	}
+
+	var texts []string
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		texts = append(texts, key+" "+settings[key])
+	}
+	action := actionlog.Action{Kind: actionlog.Set, Peers: peers, Detail: strings.Join(texts, ", ")}
+
+	anyPeer := func(*Network, Peer) error { return nil }
+	return changePeers(dir, peers, anyPeer, func(n *Network) error {
+		if err := actionlog.Record(n.dir, action); err != nil {
+			return err
+		}
+		return n.changeSettings(peers, settings)
+	})
+}
+
+// Reload makes a running peer read its config.toml again. It must have answered a request since its start: earlier, the signal
+// may end the process.
+func (p Peer) Reload() error { return p.Process.signal(syscall.SIGHUP) }
+
+// changeSettings writes those of the settings that are changeableSettings into the config.toml of some peers.
+func (n *Network) changeSettings(peers []int, settings map[string]string) error {
 	for key, format := range changeableSettings {
 		value, isGiven := settings[key]
 		if !isGiven {
 			continue
 		}
-		for _, p := range n.Peers {
+		for _, i := range peers {
+			p := n.Peers[i]
 			if err := setKey(filepath.Join(p.Home, homefile.Config), key, fmt.Sprintf(format, value)); err != nil {
 				return fmt.Errorf("%s: setting %s: %w", p.Name(), key, err)
 			}

@@ -268,7 +268,7 @@ func (s *Session) Await(ctx context.Context, starts []*Started) error {
 	defer cancel()
 	results := make(chan error, len(starts))
 	for _, started := range starts {
-		go func() { results <- started.await(ctx, len(starts)) }()
+		go func() { results <- started.await(ctx, func() int { return len(starts) }) }()
 	}
 	progress := s.cfg.Progress
 	if progress == nil {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -31,10 +32,33 @@ func addSections(cmd *cobra.Command) {
 
 // UsualFlags makes a command's help begin with its examples and these flags, before the details and the other flags.
 func UsualFlags(cmd *cobra.Command, names ...string) {
-	cmd.SetHelpFunc(func(*cobra.Command, []string) { printUsualFirst(cmd, names) })
+	cmd.SetHelpFunc(func(*cobra.Command, []string) { printUsualFirst(cmd, names, true) })
 }
 
-func printUsualFirst(cmd *cobra.Command, names []string) {
+// ShortHelp is UsualFlags for a command with very many flags. Only its flag --help-all shows the details and the other flags.
+func ShortHelp(cmd *cobra.Command, names ...string) {
+	all := &helpAllValue{cmd: cmd}
+	cmd.Flags().VarPF(all, "help-all", "", "show the details and all flags").NoOptDefVal = "true"
+	cmd.SetHelpFunc(func(*cobra.Command, []string) { printUsualFirst(cmd, names, all.isSet) })
+}
+
+// helpAllValue is the value of --help-all, which implies --help.
+type helpAllValue struct {
+	cmd   *cobra.Command
+	isSet bool
+}
+
+func (v *helpAllValue) String() string { return strconv.FormatBool(v.isSet) }
+func (v *helpAllValue) Type() string   { return "bool" }
+
+func (v *helpAllValue) Set(text string) (err error) {
+	if v.isSet, err = strconv.ParseBool(text); err != nil || !v.isSet {
+		return err
+	}
+	return v.cmd.Flags().Set("help", "true")
+}
+
+func printUsualFirst(cmd *cobra.Command, names []string, showsAll bool) {
 	usual := new(pflag.FlagSet)
 	for _, name := range names {
 		usual.AddFlag(cmd.Flags().Lookup(name))
@@ -51,6 +75,10 @@ func printUsualFirst(cmd *cobra.Command, names []string) {
 	fmt.Fprintf(w, "%s\n\nUsage:\n  %s\n\n", summary, cmd.UseLine())
 	fmt.Fprintf(w, "Examples:\n%s\n\n", cmd.Example)
 	fmt.Fprintf(w, "Usual flags:\n%s\n", usual.FlagUsagesWrapped(helpWidth))
+	if !showsAll {
+		fmt.Fprintf(w, "The details and all other flags: %s --help-all\n", cmd.CommandPath())
+		return
+	}
 	fmt.Fprintf(w, "%s\n\n", details)
 	fmt.Fprintf(w, "Other flags:\n%s", other.FlagUsagesWrapped(helpWidth))
 }

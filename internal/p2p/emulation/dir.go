@@ -120,6 +120,15 @@ func (d Dir) Add(ctx context.Context, id, listen string, member int, paused []in
 	}, paused...)
 }
 
+// RemoveLast undoes Add for a peer that does not run. The others follow soon.
+func (d Dir) RemoveLast() error {
+	t, err := d.update(func(t *Table) { t.Peers = t.Peers[:len(t.Peers)-1] })
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(d.path(stateFile(len(t.Peers))))
+}
+
 // Change edits the table, and returns it when every running peer follows it. The paused peers follow when they continue.
 func (d Dir) Change(ctx context.Context, edit func(*Table), paused ...int) (*Table, error) {
 	t, err := d.update(edit)
@@ -127,13 +136,17 @@ func (d Dir) Change(ctx context.Context, edit func(*Table), paused ...int) (*Tab
 		return nil, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, followTimeout)
+	following, cancel := context.WithTimeout(ctx, followTimeout)
 	defer cancel()
 	for i := range t.Peers {
 		if slices.Contains(paused, i) {
 			continue
 		}
-		if err := d.awaitRevision(ctx, i, t.Revision); err != nil {
+		err := d.awaitRevision(following, i, t.Revision)
+		if err != nil && ctx.Err() != nil {
+			return nil, fmt.Errorf("%w: the links are changed, and the peers follow them in a moment", context.Cause(ctx))
+		}
+		if err != nil {
 			return nil, fmt.Errorf("the links are changed, but peer %d does not follow them yet: %w: resume or kill its process", i, err)
 		}
 	}

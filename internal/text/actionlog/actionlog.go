@@ -37,6 +37,7 @@ const (
 	Cut      Kind = "cut"
 	Link     Kind = "link"
 	Heal     Kind = "heal"
+	Set      Kind = "set"       // of settings, which Detail lists
 	KillApp  Kind = "kill-app"  // the peer itself continues
 	StartApp Kind = "start-app" // the peer itself was running
 

@@ -46,7 +46,7 @@ func (paint Painter) clock(at time.Time) string {
 
 // durationKeys are the attributes whose numbers are nanoseconds, which JSON does not tell.
 var durationKeys = []string{
-	"after", "again", "again_in", "ahead", "arrived", "interval", "latency", "latency_max", "latency_p50", "stall", "took",
+	"after", "again", "again_in", "ahead", "arrived", "interval", "latency", "latency_max", "latency_p50", "pull_every", "stall", "took",
 }
 
 // zeros are the empty JSON values. A displayed log line omits the attributes that have one.

@@ -14,13 +14,14 @@ type LogsConfig struct {
 	Paint  Painter
 	Only   []int // the peers whose logs are printed; none: all
 	App    bool  // print the applications' output instead
-	Tail   int   // how many existing lines of each log are printed; negative: all
-	Follow bool  // continue until the context ends
+	Filter Filter
+	Tail   int  // how many existing lines of each log are printed, of those that pass the filter; negative: all
+	Follow bool // continue until the context ends
 }
 
-// PrintLogs prints every line of the logs of the testnet n in dir, merged by time.
+// PrintLogs prints the selected lines of the logs of the testnet n in dir, merged by time.
 func PrintLogs(ctx context.Context, dir string, n *local.Network, cfg LogsConfig) error {
-	p := &logPrinter{cfg: cfg, logs: merger{dir: dir, only: cfg.Only, app: cfg.App}}
+	p := &logPrinter{cfg: cfg, logs: merger{dir: dir, only: cfg.Only, app: cfg.App, filter: cfg.Filter}}
 	p.logs.use(n)
 	isLastRead := !cfg.Follow
 	if err := p.logs.seekTail(cfg.Tail, isLastRead); err != nil {

@@ -30,9 +30,10 @@ type entry struct {
 
 // merger reads the logs of a testnet in the order of their times. It holds one line of each log.
 type merger struct {
-	dir  string
-	only []int // the peers whose logs are read; none: all
-	app  bool  // read the applications' output instead
+	dir    string
+	only   []int // the peers whose logs are read; none: all
+	app    bool  // read the applications' output instead
+	filter Filter
 
 	genesis block.ID
 	numbers map[string]int // by peer ID
@@ -81,11 +82,37 @@ func (m *merger) seekTail(lines int, isLastRead bool) error {
 		if l == m.actions && m.isBeforeTail {
 			continue
 		}
-		if err := l.seekTail(lines, isLastRead); err != nil {
+		if err := m.seekTailOf(l, lines, isLastRead); err != nil {
 			return fmt.Errorf("reading logs: %w", err)
 		}
 	}
 	return nil
+}
+
+// seekTailOf skips all but the last lines of one log that pass the filter. With a filter it has to read the whole log.
+func (m *merger) seekTailOf(l *logFollower, lines int, isLastRead bool) error {
+	if m.filter == (Filter{}) || lines <= 0 {
+		return l.seekTail(lines, isLastRead)
+	}
+
+	defer l.close()
+	if err := l.open(); err != nil {
+		return err
+	}
+	type place struct {
+		offset int64
+		last   time.Time
+	}
+	places := []place{{}} // the start, and the ends of the last lines that have passed
+	for {
+		e, err := m.next(l, isLastRead)
+		if e == nil {
+			l.offset, l.last = places[0].offset, places[0].last
+			return err
+		}
+		places = append(places, place{l.offset, l.last})
+		places = places[max(0, len(places)-lines-1):]
+	}
 }
 
 // follow calls poll at intervals, until ctx ends, or once more after done is closed.
@@ -156,8 +183,18 @@ func (m *merger) read(ctx context.Context, isLastRead bool, show func(*entry) er
 	return nil
 }
 
-// next returns the next line of a log, or nil at its end.
+// next returns the next line of a log that passes the filter, or nil at its end.
 func (m *merger) next(l *logFollower, isLastRead bool) (*entry, error) {
+	for {
+		e, err := m.parseNext(l, isLastRead)
+		if e == nil || m.filter.passes(e) {
+			return e, err
+		}
+	}
+}
+
+// parseNext returns the next line of a log, or nil at its end.
+func (m *merger) parseNext(l *logFollower, isLastRead bool) (*entry, error) {
 	raw, err := l.next(isLastRead)
 	if errors.Is(err, io.EOF) {
 		return nil, nil
@@ -169,7 +206,7 @@ func (m *merger) next(l *logFollower, isLastRead bool) (*entry, error) {
 	if l == m.actions {
 		action, isAction := actionlog.Parse(raw)
 		if !isAction {
-			return m.next(l, isLastRead)
+			return m.parseNext(l, isLastRead)
 		}
 		return &entry{Line: report.Line{Time: action.Time}, action: &action}, nil
 	}

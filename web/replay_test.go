@@ -52,7 +52,7 @@ func TestJoinedModules(t *testing.T) {
 	if err != nil {
 		t.Skip("there is no node here, which runs JavaScript")
 	}
-	for start, then := range map[string]string{"replay.js": "", "line.js": "\nconsole.log(typeof from_line.timeLine, from_tree.tree([{peer: 'a', from: '', ms: 1}]).length)"} {
+	for start, then := range map[string]string{"replay.js": "", "line.js": "\nconsole.log(typeof from_line.TimeLine, from_tree.tree([{peer: 'a', from: '', ms: 1}]).length)"} {
 		args := []string{"--input-type=module", "--check"}
 		if then != "" {
 			args = args[:1]

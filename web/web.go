@@ -16,8 +16,13 @@
 //	tx.js                  the canonical encoding of transactions, and their signatures
 //	key.js                 the private key of the browser, which signs the transactions; the node does not sign them
 //	tree.js                the tree of the peers by which a block spread
-//	line.js                the time line of a block
+//	scene.js axis.js       a block's account, arranged for drawing, and its time axis
+//	stage.js playback.js   plays a scene; its clock and its controls
+//	picture.js places.js   the network in which a block moves, and where the peers stand in it
+//	line.js                the tree of a block along the time axis
+//	marks.js told.js       a peer's part in an account as a mark, and in words
 //	cells.js               the states of the cells in the grid of peers by heights
+//	sides.js               groups the rows of a large grid by the sides of a cut
 //	gridcanvas.js          paints those cells
 //	gridframe.js           the geometry and the labels of the grid
 //	dom.js                 helper functions for the DOM, with tables that keep the focus when they are updated

@@ -1,13 +1,14 @@
 // One block: how it came to every peer.
 
+import { accountOf } from "./account.js";
 import { attribute, byId, keep, make, write, writeWords } from "./dom.js";
 import { NONE, byName, bytes, count, duration, share, things } from "./format.js";
-import { sample, timeLine } from "./line.js";
-import { WAYS } from "./model.js";
 import { Pages } from "./pages.js";
+import { sceneOf } from "./scene.js";
+import { Stage } from "./stage.js";
 import { contentOf } from "./tx.js";
 
-/** How long a block is shown before a newer one takes its place, in ms. */
+/** How long a block stands still before a newer one takes its place, in ms. */
 const DWELL = 2000;
 /** For how long, in ms, one that is not on all peers yet is passed over for one that is. */
 const YOUNG = 2000;
@@ -21,12 +22,9 @@ export class OneBlock {
 	#changed;
 	#chosen = null; // height; null: the newest
 	#height = 0; // that is shown
-	#since = -Infinity;
-	#drawn = ""; // what the picture was made of
-	#line = null;
-	#pointed = false;
-	#silent = 0; // peers that have the block, and have not told since when
-	#missing = ""; // which peers lack the block, in words
+	#since = -Infinity; // when it was last played or pointed at, or else shown first
+	#plays = true; // whether it is to play as soon as there is something to show
+	#stage;
 	#arrivals;
 	#txPages;
 	#txs = { height: 0, list: [], note: "" };
@@ -34,33 +32,25 @@ export class OneBlock {
 	constructor(model, source, changed) {
 		this.#model = model;
 		this.#source = source;
+		const hold = () => {
+			this.#chosen ??= this.height;
+			changed();
+		};
 		byId("block-follow").addEventListener("click", () => {
-			if (this.#chosen === null) return this.choose(this.#height);
-			history.replaceState(null, "", "#blocks");
+			if (this.#chosen === null) return hold();
+			history.replaceState(null, "", "#block");
 			this.choose(null);
 		});
 		this.choose = height => {
 			this.#chosen = height;
+			this.#height = 0; // whichever block is next, it is shown at once, and played
 			changed();
 		};
-		const line = byId("block-line");
-		line.addEventListener("pointermove", event => {
-			if (!this.#line) return;
-			const box = this.#line.svg.getBoundingClientRect();
-			const arrival = this.#line.mark((event.clientY - box.top) * this.#line.svg.viewBox.baseVal.height / box.height);
-			this.#pointed = arrival !== null;
-			if (arrival) byId("block-caption").textContent = told(arrival, model.label);
-		});
-		line.addEventListener("pointerleave", () => {
-			this.#line?.mark(-1);
-			this.#pointed = false;
-			this.#caption();
-		});
-		new ResizeObserver(changed).observe(line);
+		this.#stage = new Stage(model, changed, hold);
 		this.#arrivals = new Pages(byId("block-arrivals-pages"), ROWS, "arrivals", changed);
 		this.#txPages = new Pages(byId("block-txs-pages"), ROWS, "transactions", changed);
 		// Who opens a table wants to read it: the block stays.
-		for (const id of ["block-arrivals", "block-txs"]) byId(id).addEventListener("toggle", () => byId(id).open ? this.choose(this.#height) : changed());
+		for (const id of ["block-arrivals", "block-txs"]) byId(id).addEventListener("toggle", () => byId(id).open ? hold() : changed());
 		this.#changed = changed;
 	}
 
@@ -69,6 +59,18 @@ export class OneBlock {
 
 	/** @returns {number | null} Height of the block that the reader has chosen; null: the view follows the chain. */
 	get chosen() { return this.#chosen; }
+
+	/**
+	 * Chooses a block, and shows it at a time.
+	 * @param {number} height
+	 * @param {number} ms since it was made
+	 */
+	stopAt(height, ms) {
+		this.#chosen = this.#height = height;
+		this.#plays = false;
+		this.#stage.playback.stopAt(ms);
+		this.#changed();
+	}
 
 	/** The newest block of which something is to be seen. */
 	#newest(now) {
@@ -82,44 +84,76 @@ export class OneBlock {
 		return top;
 	}
 
-	draw(now) {
+	/** Turns to the chosen block, or to the newest one once the reader has seen this one. */
+	#turn(now) {
 		const at = performance.now(), wanted = this.#chosen ?? this.#newest(now);
-		if (wanted !== this.#height && (this.#chosen !== null || (at - this.#since > DWELL || this.#source.recorded) && !this.#pointed)) [this.#height, this.#since] = [wanted, at];
+		if (this.#stage.isWatched) this.#since = at;
+		const isFirst = this.#height === 0;
+		const mayTurn = isFirst || this.#source.recorded || at - this.#since > DWELL;
+		if (wanted === this.#height || !mayTurn) return;
+
+		this.#height = wanted;
+		this.#since = at;
+		this.#plays = isFirst || !this.#source.recorded; // the slider of a recording passes too many blocks to play each
+		this.#stage.playback.stopAt(Infinity);
+	}
+
+	draw(now) {
+		this.#turn(now);
 		const block = this.#model.block(this.#height);
 		attribute(byId("block-follow"), "aria-pressed", this.#chosen === null);
 		byId("block").hidden = !this.#height;
 		byId("block-arrivals").hidden = !block;
 		byId("block-txs").hidden = !block || this.#source.recorded;
+		write(byId("block-title"), `Block ${count(this.#height)}`);
 		if (!block) return this.#drawNone();
-		write(byId("block-title"), `Block ${count(block.height)}`);
-		const reach = this.#model.reach(block);
+
+		const account = accountOf(this.#model, block.height), reach = this.#model.reach(block);
 		const last = reach.on < reach.of ? "the last of those" : "the last";
 		write(byId("block-note"), `on ${share(reach)} peers` + (block.times.length > 0 ? `, ${last} after ${duration(block.times.at(-1))}` : ""));
 		write(byId("block-facts"), block.seen ? [`Made at ${this.#source.clock(block.time)}`, Number.isNaN(block.txs) ? "" : things(block.txs, "transaction"), bytes(block.bytes), `ID ${block.id.slice(0, 16)}`].filter(Boolean).join(" · ") : "");
-		this.#silent = block.arrivals && block.time < now - YOUNG ? Math.max(0, reach.on - block.arrivals.size) : 0;
-		const missing = this.#model.counted.filter(m => this.#model.misses(m, block, now));
-		this.#missing = missingText(missing.map(m => this.#model.label(m.peer_id)));
-		this.#picture(block, reach.of - reach.silent - missing.length);
-		if (byId("block-arrivals").open) this.#drawArrivals(block);
+		const missing = this.#model.counted.filter(member => this.#model.misses(member, block, now));
+		this.#drawStage(account, sceneOf(account, new Set(missing.map(member => member.peer_id)), block.span));
+		if (byId("block-arrivals").open) this.#drawArrivals(account, block);
 		if (byId("block-txs").open) this.#drawTxs(block);
 	}
 
 	/** Says that the block is not known: it may be fetched now, or not be made yet. */
 	#drawNone() {
-		write(byId("block-title"), `Block ${count(this.#height)}`);
 		write(byId("block-note"), "not here yet");
 		write(byId("block-facts"), "");
-		[this.#drawn, this.#line, this.#silent] = ["", null, 0];
-		this.#missing = "";
-		byId("block-line").replaceChildren();
-		this.#caption();
+		byId("block-figure").hidden = byId("block-none").hidden = true;
+		this.#stage.clear();
 	}
 
-	#drawArrivals(block) {
-		const rows = [...block.arrivals?.values() ?? []].sort((a, b) => a.ms - b.ms);
-		keep(byId("block-arrivals-rows"), this.#arrivals.of(rows), a => a.peer, buildArrival, (row, a) => {
-			const { label } = this.#model;
-			const texts = [label(a.peer), duration(a.ms), a.via, a.from ? label(a.from) : NONE, a.hop < 0 ? NONE : count(a.hop), a.reporter === "" ? "this peer" : a.reporter === a.peer ? "itself" : label(a.reporter)];
+	/**
+	 * @param {import("./account.js").Account} account
+	 * @param {import("./scene.js").Scene} scene
+	 */
+	#drawStage(account, scene) {
+		const hasTimes = scene.rows.some(row => !Number.isNaN(row.ms));
+		byId("block-figure").hidden = !hasTimes;
+		byId("block-none").hidden = hasTimes;
+		if (!hasTimes) return this.#stage.clear();
+
+		this.#stage.show(scene);
+		if (this.#plays) this.#stage.playback.start();
+		this.#plays = false;
+		drawCaption(account, scene, this.#model.label);
+	}
+
+	/**
+	 * @param {import("./account.js").Account} account
+	 * @param {import("./model.js").KnownBlock} block
+	 */
+	#drawArrivals({ peers }, block) {
+		const { label } = this.#model;
+		const rows = peers.filter(part => part.finalMs !== null).sort((a, b) => (a.arrivedMs ?? a.finalMs) - (b.arrivedMs ?? b.finalMs));
+		keep(byId("block-arrivals-rows"), this.#arrivals.of(rows), part => part.peer, buildArrival, (row, part) => {
+			const times = part.wasMember === false ? ["joined later", NONE] : [duration(part.arrivedMs), duration(part.finalMs)];
+			const { reporter } = block.arrivals.get(part.peer);
+			const reportedBy = reporter === "" ? "this peer" : reporter === part.peer ? "itself" : label(reporter);
+			const texts = [label(part.peer), ...times, part.way ?? NONE, part.sender ? label(part.sender) : NONE, part.hop === null ? NONE : count(part.hop), reportedBy];
 			texts.forEach((text, i) => writeWords(i ? row.cells[i] : row.querySelector("a"), text));
 		});
 	}
@@ -144,46 +178,28 @@ export class OneBlock {
 		}
 		this.#changed();
 	}
-
-	#picture(block, room) {
-		const place = byId("block-line"), width = Math.floor(place.clientWidth);
-		const drawn = `${block.height} ${block.id} ${block.arrivals?.size} ${width} ${room} ${this.#silent} ${this.#missing}`;
-		if (drawn === this.#drawn || !width) return;
-		this.#drawn = drawn;
-		this.#line = block.arrivals?.size ? timeLine(block, width, room, this.#model.label) : null;
-		place.replaceChildren(this.#line?.svg ?? make("p", { class: "none" }, "The arrival times of this block are no longer available."));
-		this.#caption();
-	}
-
-	#caption() {
-		const block = this.#model.block(this.#height), ways = new Map();
-		for (const a of block?.arrivals?.values() ?? []) ways.set(a.via, (ways.get(a.via) ?? 0) + 1);
-		const caption = byId("block-caption");
-		caption.replaceChildren(...WAYS.filter(w => ways.has(w)).map(w => make("span", { class: "legend" }, sample(w), `${w} ${count(ways.get(w))}`)));
-		if (this.#missing) caption.append(make("span", { class: "partial" }, this.#missing), " ");
-		if (this.#line && !this.#line.even) caption.append("The time axis is logarithmic. ");
-		if (this.#silent) caption.append(`${things(this.#silent, "other peer has", "other peers have")} it too, but did not report since when.`);
-	}
 }
 
 /**
- * @param {string[]} labels of the peers that lack a block
- * @returns {string}
+ * Says whom the picture lacks, and what in it is not measured.
+ * @param {import("./account.js").Account} account
+ * @param {import("./scene.js").Scene} scene
+ * @param {(id: string) => string} label
  */
-function missingText(labels) {
-	if (!labels.length) return "";
-	return `Missing at ${labels.length > 4 ? things(labels.length, "peer") : labels.toSorted(byName.compare).join(", ")}.`;
+function drawCaption(account, { rows }, label) {
+	const named = peers => peers.length > 4 ? things(peers.length, "peer") : peers.map(({ peer }) => label(peer)).sort(byName.compare).join(", ");
+	const missing = rows.filter(row => row.isMissing), newcomers = account.peers.filter(part => part.wasMember === false);
+	const notes = [
+		newcomers.length > 0 && `Joined later: ${named(newcomers)}.`,
+		rows.some(row => Number.isNaN(row.arrived) && !Number.isNaN(row.final)) && "Where only the finality was recorded, the block arrived at that time or earlier (≤).",
+		"A push runs from its sender's arrival to its receiver's. Where the start is not measured, as for a pull, a hollow mark travels.",
+	];
+
+	const [partial, rest] = byId("block-caption").children;
+	write(partial, missing.length ? `Missing at ${named(missing)}. ` : "");
+	write(rest, notes.filter(Boolean).join(" "));
 }
 
 const buildArrival = a => make("tr", {},
 	make("th", { scope: "row" }, make("a", { href: `#peer/${a.peer}`, class: "id", title: a.peer })),
-	make("td", { class: "number" }), make("td"), make("td", { class: "id" }), make("td", { class: "number spare" }), make("td", { class: "spare" }));
-
-/** An arrival in words. */
-export function told(a, label) {
-	const name = label(a.peer), after = `after ${duration(a.ms)}`;
-	if (!a.via) return `${name} had it before others, and has not reported when.`;
-	if (a.via === "own") return `${name} made it, and had it ${after}.`;
-	const between = a.hop > 0 ? `, with ${things(a.hop, "peer")} before that` : "";
-	return `${name} had it by ${a.via}${a.from ? ` from ${label(a.from)}` : ""} ${after}${between}.`;
-}
+	make("td", { class: "number" }), make("td", { class: "number" }), make("td"), make("td", { class: "id" }), make("td", { class: "number spare" }), make("td", { class: "spare" }));

@@ -2,7 +2,7 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 
-/** The element with an ID. */
+/** @type {(id: string) => HTMLElement} The element with an ID. */
 export const byId = id => document.getElementById(id);
 
 /** Makes an element. Attributes that are functions hear events; a child is a node or a text. */

@@ -1,11 +1,13 @@
 // The whole network in one picture: a row for each peer, a column for each height, and in each cell the way of arrival.
 
-import { told } from "./block.js";
-import { LATE, LATE_AFTER, MISSING, PENDING, UNREPORTED, countStates, recentRange, rowsOf, stateOf } from "./cells.js";
+import { isPush, partOf } from "./account.js";
+import { LATE, LATE_AFTER, MISSING, UNREPORTED, countStates, recentRange, rowsOf } from "./cells.js";
 import { attribute, byId, keep, make, write, writeWords } from "./dom.js";
 import { count, seconds } from "./format.js";
 import { paintCells } from "./gridcanvas.js";
 import { Frame } from "./gridframe.js";
+import { sidesOf, withRows } from "./sides.js";
+import { told } from "./told.js";
 
 /**
  * @typedef {import("./cells.js").Range} Range
@@ -15,7 +17,7 @@ import { Frame } from "./gridframe.js";
 const LEGEND = [
 	{ state: "own", meaning: "made the block" },
 	{ state: "push", meaning: "a neighbour sent it" },
-	{ state: "shards", meaning: "came in pieces", isRare: true },
+	{ state: "shards", meaning: "of those pushes, in pieces", isRare: true },
 	{ state: "pull", meaning: "asked a neighbour" },
 	{ state: "catch-up", meaning: "fetched after a gap" },
 	{ state: MISSING, meaning: "away or behind" },
@@ -41,7 +43,7 @@ export class Grid {
 	#frame = null;
 	/** @type {Range | null} What the buttons have chosen. If first is Infinity, it follows the chain. */
 	#chosen = null;
-	/** @type {Cell | null} While somebody points at a cell, the columns stand still. */
+	/** @type {Cell | null} While somebody points at a cell, the columns and the rows stand still. */
 	#cursor = null;
 
 	/**
@@ -80,19 +82,20 @@ export class Grid {
 		if (!width) return;
 
 		const range = this.#range(), rows = rowsOf(this.#model, range, now);
+		const sides = this.#cursor ? withRows(this.#frame.sides, rows) : sidesOf(rows);
 		const flags = this.#source.flags?.() ?? [];
-		const frame = new Frame(this.#model, range, rows, { width, hasFlags: flags.length > 0 });
+		const frame = new Frame(this.#model, range, sides, { width, hasFlags: flags.length > 0 });
 		this.#frame = frame;
 
 		const canvas = byId("grid-cells");
 		Object.assign(canvas.style, { left: `${frame.area.left}px`, top: `${frame.area.top}px` });
 		Object.assign(canvas.dataset, range);
-		paintCells(canvas, frame.area, range, rows);
+		paintCells(canvas, frame.area, range, frame.rows);
 
 		const { chosen } = this.#block;
 		attribute(byId("grid-frame"), "height", frame.height);
 		attribute(byId("grid-chosen"), "d", chosen && frame.shows(chosen) ? frame.outline(chosen) : "");
-		byId("grid-labels").replaceChildren(...frame.peerLabels(), ...frame.heightLabels(), ...frame.eventLabels(flags), ...frame.holeLabels());
+		byId("grid-labels").replaceChildren(...frame.peerLabels(), ...frame.heightLabels(), ...frame.eventLabels(flags), ...frame.holeLabels(), ...frame.bands());
 
 		this.#drawCursor();
 		this.#drawButtons(range);
@@ -196,7 +199,7 @@ export class Grid {
 		const { row, height } = this.#cursor ?? {};
 		const member = frame?.shows(height) ? frame.rows[row]?.member : undefined;
 
-		const hint = `How each block came to each peer. ${this.#model.top ? "Select a cell for its tree." : "The first transaction makes a block."}`;
+		const hint = `How each block came to each peer. ${this.#model.top ? "Select a cell to see its block move." : "The first transaction makes a block."}`;
 		write(byId("grid-note"), member ? "The columns stand still while you point at them." : hint);
 		attribute(byId("grid-cursor"), "d", member ? frame.outline(height, row, 1) : "");
 		writeWords(tip, member ? `Block ${count(height)}: ${this.#describe(member, height)}` : "");
@@ -213,20 +216,8 @@ export class Grid {
 	 * @returns {string}
 	 */
 	#describe(member, height) {
-		const model = this.#model, name = model.label(member.peer_id);
-		const block = model.block(height) ?? { height };
-
-		switch (stateOf(model, member, block, this.#source.now())) {
-		case MISSING:
-			return `${name} is ${member.state === "alive" ? "behind" : "away"}, and is not known to have it.`;
-		case PENDING:
-			return `${name} has not reported it yet.`;
-		case UNREPORTED:
-			return `${name} has it, but there is no report of how it came.`;
-		default:
-			if (!block.arrivals?.has(member.peer_id)) return `${name} made it.`;
-			return told(block.arrivals.get(member.peer_id), model.label);
-		}
+		const model = this.#model, block = model.block(height) ?? { height };
+		return told(partOf(model, member, block), model.misses(member, block, this.#source.now()), model.label);
 	}
 }
 
@@ -235,10 +226,11 @@ function drawLegend(counts) {
 	const entries = LEGEND.filter(({ state, isRare }) => !isRare || counts.has(state));
 	const build = ({ state, meaning }) => make("li", {},
 		make("canvas", { "aria-hidden": "true" }), make("span", {}, `${state} `, make("b")), make("small", {}, meaning));
+	const pushes = [...counts].reduce((sum, [state, cells]) => isPush(state) ? sum + cells : sum, 0);
 
 	keep(byId("grid-legend"), entries, entry => entry.state, build, (item, { state }) => {
 		const cell = { state, first: 1, span: 1 };
 		paintCells(item.querySelector("canvas"), { width: 23, height: 24 }, cell, [{ runs: [cell] }]);
-		write(item.querySelector("b"), count(counts.get(state) ?? 0));
+		write(item.querySelector("b"), count(state === "push" ? pushes : counts.get(state) ?? 0));
 	});
 }

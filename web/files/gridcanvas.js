@@ -4,11 +4,11 @@
 // and a late cell is underlined.
 
 import { LATE, MISSING, UNMADE, UNREPORTED } from "./cells.js";
-import { SHAPES } from "./line.js";
+import { shapeOf } from "./marks.js";
 import { WAYS } from "./model.js";
 
 /** Sizes in CSS pixels. */
-const SEPARATE = 4; // rows of this height have gaps between them
+const SEPARATE = 7; // rows of this height have gaps between them
 const MARKED = 8; // cells of this width have gaps between them, and of this height marks
 const MARK_PITCH = 18; // the distance of the marks in a run of narrower cells
 const HATCH_PITCH = 6;
@@ -74,7 +74,7 @@ class Painter {
 				if (run.state !== state) continue;
 				const left = this.#x(run.first);
 				const width = Math.max(this.#x(run.first + run.span) - left, HAIRLINE * this.#pixel);
-				if (state === LATE) pen.clearRect(left, top, width, -Math.floor(height / 2)); // sets the line off from a dark cell
+				if (state === LATE && this.#rowGap()) pen.clearRect(left, top, width, -Math.floor(height / 2)); // sets the line off from a dark cell
 				pen.fillRect(left, top, width, height);
 				if (isMarked) marks.push(this.#marks(run, top + height / 2));
 			}
@@ -122,7 +122,7 @@ class Painter {
 		let path = "";
 		for (let height = Math.ceil(first / cellsPerMark) * cellsPerMark; height + cellsPerMark <= first + span; height += cellsPerMark) {
 			const middle = (this.#x(height) + this.#x(height + cellsPerMark) - gap) / 2;
-			path += SHAPES[state](middle, y, radius);
+			path += shapeOf(state)(middle, y, radius);
 		}
 		return path;
 	}

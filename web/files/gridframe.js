@@ -29,6 +29,8 @@ export class Frame {
 	range;
 	/** @type {import("./cells.js").Row[]} */
 	rows;
+	/** @type {import("./sides.js").Side[]} The same rows, in their groups. */
+	sides;
 	/** @type {{left: number, top: number, width: number, height: number}} The area of the cells. */
 	area;
 	#rowHeight;
@@ -37,11 +39,13 @@ export class Frame {
 	/**
 	 * @param {import("./model.js").Model} model
 	 * @param {import("./cells.js").Range} range
-	 * @param {import("./cells.js").Row[]} rows
+	 * @param {import("./sides.js").Side[]} sides
 	 * @param {{width: number, hasFlags: boolean}} room
 	 */
-	constructor(model, range, rows, { width, hasFlags }) {
+	constructor(model, range, sides, { width, hasFlags }) {
+		const rows = sides.flatMap(side => side.rows);
 		this.range = range;
+		this.sides = sides;
 		this.rows = rows;
 		this.#names = rows.map(row => fittedLabel(model, row.member.peer_id, Math.floor(Math.min(width * 0.42 / LETTER, 36))));
 
@@ -122,14 +126,26 @@ export class Frame {
 
 		return this.rows.flatMap(({ runs }, i) => runs.flatMap(({ state, first, span }) => {
 			if (state !== MISSING && state !== "catch-up") return [];
-			const text = `${count(span)} ${state === MISSING ? "missing" : "by catch-up"}`, width = text.length * LETTER + 16;
-			if (this.x(first + span) - this.x(first) < width + 12) return [];
+			const text = `${count(span)} ${state === MISSING ? "missing" : "by catch-up"}`;
+			if (this.x(first + span) - this.x(first) < pillWidth(text) + 12) return [];
 
-			const x = this.x(first + span / 2), y = this.y(i + 0.5) - 1;
-			return make("svg:g", { class: `hole ${state}` },
-				make("svg:rect", { x: x - width / 2, y: y - LINE / 2, width, height: LINE, rx: LINE / 2 }),
-				make("svg:text", { x, y: y + 4, "text-anchor": "middle" }, text));
+			return pill(state, text, this.x(first + span / 2), this.y(i + 0.5) - 1);
 		}));
+	}
+
+	/** @returns {SVGElement[]} A frame around the hole of each side, with the number of its peers where that has room. */
+	bands() {
+		let next = 0;
+		return this.sides.flatMap(({ rows, hole }) => {
+			const top = this.y(next), bottom = this.y(next += rows.length);
+			if (!hole || rows.length < 2) return [];
+
+			const left = this.x(hole.first), right = this.x(hole.end);
+			const band = make("svg:rect", { class: "band", x: left, y: top, width: right - left, height: bottom - top });
+			const text = `${things(rows.length, "peer")} late or missing`;
+			if (right - left < pillWidth(text) + 12 || bottom - top < 2 * LINE) return [band];
+			return [band, pill("missing", text, (left + right) / 2, (top + bottom) / 2)];
+		});
 	}
 
 	/**
@@ -159,6 +175,14 @@ export class Frame {
 		return labels;
 	}
 }
+
+/** @type {(text: string) => number} */
+const pillWidth = text => text.length * LETTER + 16;
+
+/** @type {(state: string, text: string, x: number, y: number) => SVGElement} A text on the cells, around a point. */
+const pill = (state, text, x, y) => make("svg:g", { class: `hole ${state}` },
+	make("svg:rect", { x: x - pillWidth(text) / 2, y: y - LINE / 2, width: pillWidth(text), height: LINE, rx: LINE / 2 }),
+	make("svg:text", { x, y: y + 4, "text-anchor": "middle" }, text));
 
 /**
  * Returns a peer's label. A long name is cut, and never the ID after it.

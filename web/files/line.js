@@ -1,47 +1,24 @@
-// The time line of a block: every peer stands where it accepted the block, tied to the one that it got it from.
+// The time line of a block: every peer stands where it got the block, tied to the one that it got it from. A thin line leads on to
+// where the block became final there.
 
-import { make } from "./dom.js";
+import { attribute, make } from "./dom.js";
 import { duration } from "./format.js";
-import { WAYS } from "./model.js";
-import { BEND, branches, tree } from "./tree.js";
-
-const NAMES = 40; // up to so many peers there is a row with a name for each
-const TOP = 22, LEFT = 78, RIGHT = 62;
-const LINE = 14; // the height of a line of a label
-const LETTER = 8; // the most pixels that a letter of a label takes, about
-
-/** A way's mark, which is told from the others by its shape too. */
-export const SHAPES = {
-	own: (x, y, r) => `M${x - r} ${y}l${r} ${-r}l${r} ${r}l${-r} ${r}z`,
-	push: (x, y, r) => `M${x - r} ${y}a${r} ${r} 0 1 0 ${2 * r} 0a${r} ${r} 0 1 0 ${-2 * r} 0z`,
-	shards: (x, y, r) => `M${x - r * 0.9} ${y - r * 0.9}h${r * 1.8}v${r * 1.8}h${-r * 1.8}z`,
-	pull: (x, y, r) => `M${x} ${y - r}l${r} ${r * 1.8}h${-2 * r}z`,
-	"catch-up": (x, y, r) => `M${x} ${y + r}l${r} ${-r * 1.8}h${-2 * r}z`,
-};
-
-export const sample = way => make("svg:svg", { viewBox: "-5 -5 10 10", class: way, "aria-hidden": "true" }, make("svg:path", { class: "mark", d: SHAPES[way](0, 0, 4.5) }));
+import { DRAWN_WAYS, crossAt, shapeOf } from "./marks.js";
+import { BEND, branches } from "./tree.js";
 
 /**
- * Whether an even axis up to the last of some ascending times leaves room for the first half of them.
- * @type {(times: number[] | Float64Array) => boolean}
+ * @typedef {import("./scene.js").Scene} Scene
+ * @typedef {import("./scene.js").Row} Row
  */
-export const fitsEvenAxis = times => times.at(-1) <= 8 * Math.max(times[Math.floor(times.length / 2)], 1);
 
-/** A scale of time from 0 to the last arrival: even, unless that came far later than most. */
-function scale(times, span, from, to) {
-	const last = Math.max(times.at(-1), span, 1);
-	if (span || fitsEvenAxis(times)) {
-		const step = [1, 2, 5].flatMap(d => [0, 1, 2, 3, 4, 5, 6, 7, 8].map(e => d * 10 ** e)).sort((a, b) => a - b).find(s => last / s <= 6) ?? last;
-		const marks = [];
-		for (let ms = 0; ms <= last; ms += step) marks.push(ms);
-		return { even: true, marks, at: ms => from + (to - from) * Math.max(0, ms) / last };
-	}
-	const low = Math.max(0.5, times.find(t => t > 0) / 2 || 0.5), decades = Math.log(last / low);
-	const marks = [];
-	for (let ms = 10 ** Math.ceil(Math.log10(low)); ms <= last; ms *= 10) marks.push(ms);
-	return { even: false, marks, at: ms => from + (to - from) * Math.log(Math.max(ms, low) / low) / decades };
-}
+const NAMES = 24; // up to so many peers there is a row with a name for each
+const TOP = 22, LEFT = 60, RIGHT = 62;
+const LINE = 14; // the height of a line of a label
+const LETTER = 7.5; // the most pixels that a letter of a label takes, about
+const TALLEST_ROW = 44, NAMED_HEIGHT = 330, DENSE_HEIGHT = 490;
+const TICK_PITCH = 52;
 
+/** @type {(ms: number) => string} */
 const tick = ms => ms === 0 ? "0" : ms < 1000 ? `${ms} ms` : ms < 60_000 ? `${ms / 1000} s` : duration(ms);
 
 /**
@@ -52,58 +29,155 @@ const tick = ms => ms === 0 ? "0" : ms < 1000 ? `${ms} ms` : ms < 60_000 ? `${ms
  */
 const wrapped = (text, most) => text.match(new RegExp(`\\S.{0,${Math.max(most, 8) - 1}}(?= |$)|\\S{1,${Math.max(most, 8)}}`, "gu")) ?? [];
 
-/**
- * Draws a block into a picture so many pixels wide, with room for so many peers at least: those that will tell soon.
- * Returns it, and what finds the row at a point. Label returns the text for a peer ID.
- */
-export function timeLine(block, width, room, label) {
-	const rows = tree(block.arrivals.values()), named = rows.length <= NAMES;
-	const places = Math.max(rows.length, named ? Math.min(room, NAMES) : room);
-	const labels = named ? rows.map(row => wrapped(label(row.arrival.peer), Math.floor(width * 0.4 / LETTER))) : [];
-	const high = named ? 8 + LINE * Math.max(1, ...labels.map(lines => lines.length)) : Math.max(0.5, Math.min(9, 560 / places));
-	const left = named ? Math.max(LEFT, ...labels.flat().map(text => text.length * LETTER)) : 8, height = TOP + places * high + 6;
-	const { even, marks, at } = scale(Float64Array.from(block.arrivals.values(), a => a.ms).sort(), block.span, left + 8, width - (named ? RIGHT : 16));
-	const x = row => at(row.arrival.ms || 0), y = i => TOP + (i + 0.5) * high;
-	const svg = make("svg:svg", { viewBox: `0 0 ${width} ${height}`, width, height, class: named ? "" : "dense", "aria-hidden": "true" });
-	let right = -Infinity;
-	for (const ms of marks) {
-		svg.append(make("svg:path", { class: "grid", d: `M${at(ms)} ${TOP - 4}V${height}` }));
-		if (at(ms) < right + 44) continue;
-		right = at(ms);
-		svg.append(make("svg:text", { x: right, y: 12, class: "soft", "text-anchor": "middle" }, tick(ms)));
+export class TimeLine {
+	/** @type {SVGElement} */
+	svg;
+	#scene;
+	#isNamed;
+	#rowHeight;
+	#radius;
+	#left;
+	#right;
+	#bottom;
+	/** @type {number[]} Where the line to each row begins. */
+	#starts;
+	#future = make("svg:path", { class: "future" });
+	#now = make("svg:path", { class: "now" });
+	#marked = make("svg:path", { class: "marked" });
+
+	/**
+	 * @param {Scene} scene
+	 * @param {number} width
+	 * @param {(id: string) => string} label
+	 */
+	constructor(scene, width, label) {
+		const { rows } = scene;
+		this.#scene = scene;
+		this.#isNamed = rows.length <= NAMES;
+		const labels = this.#isNamed ? rows.map(row => wrapped(label(row.peer), Math.floor(width * 0.3 / LETTER))) : [];
+
+		const textHeight = 6 + LINE * Math.max(1, ...labels.map(lines => lines.length));
+		this.#rowHeight = this.#isNamed ? Math.max(textHeight, Math.min(TALLEST_ROW, NAMED_HEIGHT / rows.length)) : DENSE_HEIGHT / rows.length;
+		this.#radius = this.#isNamed ? 5.5 : Math.max(1.4, Math.min(4, this.#rowHeight * 0.5));
+		this.#left = 12 + (this.#isNamed ? Math.max(LEFT, ...labels.flat().map(text => text.length * LETTER)) : 0);
+		this.#right = width - (this.#isNamed ? RIGHT : 20);
+		this.#bottom = TOP + rows.length * this.#rowHeight + 6;
+		this.#starts = branches(rows, (/** @type {Row} */ row) => this.#x(row.ms), this.#left);
+
+		const names = labels.flatMap((lines, i) => this.#texts(rows[i], i, lines));
+		const attributes = { viewBox: `0 0 ${width} ${this.#bottom}`, width, height: this.#bottom, class: this.#isNamed ? "" : "dense", "aria-hidden": "true" };
+		this.svg = make("svg:svg", attributes, ...this.#axis(), ...this.#paths(), this.#future, this.#now, this.#marked, ...names);
 	}
-	const starts = branches(rows, x, at(0));
-	const link = (row, i) => {
-		if (row.parent < 0) return named && row.arrival.via ? `M${at(0)} ${y(i)}H${x(row)}` : "";
-		const bend = Math.max(0, Math.min(high / 2, x(row) - starts[i], BEND));
-		return `M${starts[i]} ${y(row.parent)}V${y(i) - bend}q0 ${bend} ${bend} ${bend}H${x(row)}`;
-	};
-	// A path for each way and not for each peer: a thousand take no longer to draw than ten.
-	const radius = named ? 4.5 : Math.max(1.4, Math.min(3.5, high * 0.6));
-	for (const layer of ["link", "mark"]) {
-		for (const way of WAYS) {
-			const d = rows.map((row, i) => row.arrival.via !== way ? "" : layer === "link" ? link(row, i) : SHAPES[way](x(row), y(i), radius)).join("");
-			if (d) svg.append(make("svg:path", { class: `${layer} ${way}`, d }));
+
+	/** @type {(ms: number) => number} An unknown time stands at the beginning. */
+	#x = ms => this.#left + (this.#right - this.#left) * this.#scene.axis.positionOf(ms || 0);
+
+	/** @type {(row: number) => number} */
+	#y = row => TOP + (row + 0.5) * this.#rowHeight;
+
+	/** @returns {SVGElement[]} The ticks. The compressed part is shaded, and has its ticks at events. */
+	#axis() {
+		const { axis } = this.#scene, elements = [];
+		if (!axis.isEven) elements.push(make("svg:path", { class: "compressed", d: this.#between(this.#x(axis.evenUntil), this.#right) }));
+
+		const round = axis.ticks().map(ms => ({ ms, text: tick(ms) }));
+		const later = axis.events.filter(ms => ms > axis.evenUntil).map(ms => ({ ms, text: duration(ms) }));
+		let lastX = -Infinity;
+		for (const { ms, text } of [...round, ...later]) {
+			if (this.#x(ms) < lastX + TICK_PITCH) continue;
+			lastX = this.#x(ms);
+			elements.push(
+				make("svg:path", { class: "grid", d: `M${lastX} ${TOP - 4}V${this.#bottom}` }),
+				make("svg:text", { x: lastX, y: 12, class: "soft", "text-anchor": "middle" }, text));
 		}
+		return elements;
 	}
-	if (named) rows.forEach((row, i) => svg.append(
-		...labels[i].map((text, n, all) => make("svg:text", { x: 0, y: y(i) + 4 + (n - (all.length - 1) / 2) * LINE, class: row.arrival.via ? "name" : "name soft" }, text)),
-		make("svg:text", { x: x(row) + 9, y: y(i) + 4, class: "soft" }, row.arrival.via ? duration(row.arrival.ms) : "has not reported when")));
-	const over = svg.appendChild(make("svg:path", { class: "marked" }));
-	return {
-		svg, even,
-		/** Shows the way to the peer nearest to a height in the picture, and returns its arrival. */
-		mark(top) {
-			let i = Math.floor((top - TOP) / high);
-			if (!rows[i]) {
-				over.setAttribute("d", "");
-				return null;
-			}
-			const { arrival } = rows[i];
-			let d = "";
-			for (; i >= 0; i = rows[i].parent) d += link(rows[i], i) + (SHAPES[rows[i].arrival.via]?.(x(rows[i]), y(i), radius + 1) ?? "");
-			over.setAttribute("d", d);
-			return arrival;
-		},
-	};
+
+	/** @type {(left: number, right: number) => string} The path around a part of the axis, over all rows. */
+	#between = (left, right) => `M${left} ${TOP - 4}H${right}V${this.#bottom}H${left}z`;
+
+	/** @returns {SVGElement[]} A path for each way and not for each peer: a thousand take no longer to draw than ten. */
+	#paths() {
+		const { rows } = this.#scene;
+		/** @type {(way: string, ms: number, row: number) => string} */
+		const markAt = (way, ms, row) => Number.isNaN(ms) ? "" : shapeOf(way)(this.#x(ms), this.#y(row), this.#radius);
+		/** @type {[string, (row: Row, i: number) => string][]} */
+		const layers = [
+			["wait", (row, i) => row.arrived < row.final ? `M${this.#x(row.arrived)} ${this.#y(i)}H${this.#x(row.final)}` : ""],
+			["link", (_, i) => this.#link(i)],
+			["mark arrived", (row, i) => markAt(row.via, row.arrived, i)],
+			["mark final", (row, i) => markAt(row.via, row.final, i)],
+		];
+
+		const paths = layers.flatMap(([layer, pathOf]) => DRAWN_WAYS.map(way => ({
+			class: `${layer} ${way}`,
+			d: rows.map((row, i) => row.via === way ? pathOf(row, i) : "").join(""),
+		})));
+		paths.push({ class: "mark missing", d: rows.map((row, i) => row.isMissing ? crossAt(this.#right, this.#y(i), this.#radius * 0.8) : "").join("") });
+		return paths.filter(path => path.d).map(path => make("svg:path", path));
+	}
+
+	/**
+	 * @param {number} i a row
+	 * @returns {string} The line from its sender.
+	 */
+	#link(i) {
+		const { parent, ms } = this.#scene.rows[i];
+		if (parent < 0 || Number.isNaN(ms)) return "";
+		const bend = Math.max(0, Math.min(this.#rowHeight / 2, this.#x(ms) - this.#starts[i], BEND));
+		return `M${this.#starts[i]} ${this.#y(parent)}V${this.#y(i) - bend}q0 ${bend} ${bend} ${bend}H${this.#x(ms)}`;
+	}
+
+	/**
+	 * @param {Row} row
+	 * @param {number} i its index
+	 * @param {string[]} lines of its label
+	 * @returns {SVGElement[]} Its name, and its times.
+	 */
+	#texts(row, i, lines) {
+		const y = this.#y(i) + 4, isTimed = !Number.isNaN(row.ms);
+		const texts = lines.map((text, n) => make("svg:text", { x: 0, y: y + (n - (lines.length - 1) / 2) * LINE, class: isTimed ? "name" : "name soft" }, text));
+		/** @type {(x: number, text: string, rise?: number, kind?: string) => void} */
+		const add = (x, text, rise = 0, kind = "soft") => void texts.push(make("svg:text", { x: x + 9, y: y - rise, class: kind }, text));
+
+		if (row.isMissing) {
+			add(this.#right, "missing", 0, "missing");
+		} else if (!isTimed) {
+			add(this.#left, row.part.has ? "has not reported when" : "no report");
+		} else if (this.#x(row.final) - this.#x(row.ms) > 3 * this.#radius) {
+			add(this.#x(row.ms) - 4, duration(row.ms), 10);
+			add(this.#x(row.final), duration(row.final));
+		} else {
+			add(this.#x(row.final || row.ms), (Number.isNaN(row.arrived) ? "≤ " : "") + duration(row.ms));
+		}
+		return texts;
+	}
+
+	/**
+	 * Moves the line of the present, and fades what comes after it.
+	 * @param {number} ms since the block was made
+	 */
+	draw(ms) {
+		const x = this.#x(ms), isOver = ms === Infinity;
+		attribute(this.#now, "d", isOver ? "" : `M${x} ${TOP - 4}V${this.#bottom}`);
+		attribute(this.#future, "d", isOver ? "" : this.#between(x, this.#right + this.#radius + 2));
+	}
+
+	/** @type {(point: import("./places.js").Point) => Row | undefined} */
+	rowAt = ({ y }) => this.#scene.rows[Math.floor((y - TOP) / this.#rowHeight)];
+
+	/** @type {(point: import("./places.js").Point) => number} The position on the axis. */
+	positionAt = ({ x }) => (x - this.#left) / (this.#right - this.#left);
+
+	/**
+	 * Shows the way by which the block came to a peer.
+	 * @param {Row[]} way that peer, its sender, and so on; empty for none
+	 */
+	mark(way) {
+		const paths = way.filter(row => !Number.isNaN(row.ms)).map(row => {
+			const i = this.#scene.rows.indexOf(row);
+			return this.#link(i) + shapeOf(row.via)(this.#x(row.ms), this.#y(i), this.#radius + 1);
+		});
+		attribute(this.#marked, "d", paths.join(""));
+	}
 }

@@ -1,14 +1,20 @@
 // Feeds a model from a recorded run. Like the model, it knows no page.
 
 import { clock, duration } from "./format.js";
-import { fitsEvenAxis } from "./line.js";
 import { Model, WAYS } from "./model.js";
+
+/**
+ * @typedef {object} Run As web.Run in Go has it. A block also gets its waits: how long it took to each member, ascending.
+ * @property {number} start
+ * @property {{name: string, away: [number, number][] | null, joins?: number, unlogged?: [number, number][]}[]} peers
+ * @property {{height: number, id: string, at: number, txs: number, bytes: number, producer?: number, waits: number[]}[]} blocks
+ * @property {number[][]} arrivals
+ * @property {{at: number, text: string}[]} [events]
+ * @property {boolean} [no_chain]
+ */
 
 /** @type {() => Model} Returns a model for recordings. Their file is in memory anyway, so it forgets nothing. */
 export const recordedModel = () => Object.assign(new Model({ blocks: Infinity, arrivals: Infinity }), { allTell: true });
-
-/** How long a block took to all, in ms; 0 where the last came so late that a time line to there would show nothing else. */
-const evenSpan = waits => fitsEvenAxis(waits) ? waits.at(-1) : 0;
 
 /** The grid of a short run has so many columns. */
 const LEAST_SPAN = 12;
@@ -26,14 +32,18 @@ export class Recording {
 	#next = 0;
 	#blocks = 0;
 
+	/**
+	 * @param {Run} run
+	 * @param {Model} model
+	 */
 	constructor(run, model) {
 		this.#run = run;
 		this.#model = model;
 		this.#arrivals = run.arrivals.map(([block, peer, way, from, hop, micros, arrived]) => ({ block: run.blocks[block], peer, way, from, hop, micros, arrived }))
-			.map(a => Object.assign(a, { at: a.block.at + a.micros / 1000 })).sort((a, b) => a.at - b.at);
+			.map(a => Object.assign(a, { at: a.block.at + a.micros / 1000, newcomer: false })).sort((a, b) => a.at - b.at);
 		for (const b of run.blocks) b.waits = [];
 		for (const a of this.#arrivals) {
-			a.newcomer = run.peers[a.peer].joins > a.block.at;
+			a.newcomer = (run.peers[a.peer].joins ?? -Infinity) > a.block.at;
 			if (!a.newcomer) a.block.waits.push(a.micros / 1000);
 			if (WAYS[a.way] === "own") a.block.producer ??= a.peer;
 		}
@@ -49,9 +59,13 @@ export class Recording {
 	}
 
 	now() { return this.#run.start + this.at; }
+	/** @type {(time: number) => string} */
 	clock = time => this.#run.start ? clock(time) : duration(time - this.#run.start);
 
-	/** Has the model know what had happened by a time. */
+	/**
+	 * Has the model know what had happened by a time.
+	 * @param {number} at
+	 */
 	seek(at) {
 		const { blocks, peers, start } = this.#run;
 		if (at < this.at) {
@@ -67,8 +81,8 @@ export class Recording {
 		for (; blocks[this.#blocks]?.at <= at; this.#blocks++) {
 			const b = blocks[this.#blocks];
 			const header = { height: b.height, id: b.id, time: new Date(start + b.at).toISOString(), txs: b.txs || NaN, bytes: b.bytes };
-			this.#model.addBlock({ header }, peers[b.producer]?.name ?? "");
-			Object.assign(this.#model.block(b.height), { time: start + b.at, span: evenSpan(b.waits) }); // a date has only whole ms
+			this.#model.addBlock({ header, fact: null }, peers[b.producer ?? -1]?.name ?? "");
+			Object.assign(this.#model.block(b.height), { time: start + b.at, span: b.waits.at(-1) ?? 0 }); // a date has only whole ms
 		}
 		const first = this.#next;
 		while (this.#arrivals[this.#next]?.at <= at) this.#next++;

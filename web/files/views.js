@@ -19,10 +19,11 @@ export class Views {
 	#source;
 	/** What the address can name after its #, besides sections. */
 	places = {
-		block: name => {
+		block: (name, ms = "") => {
 			if (!/^[1-9]\d{0,15}$/.test(name)) return;
 			const height = Number(name);
-			this.block.choose(height);
+			if (/^\d+(\.\d+)?$/.test(ms)) this.block.stopAt(height, Number(ms));
+			else this.block.choose(height);
 			if (!this.#source.recorded) this.#source.block(height).catch(() => {});
 			this.turnTo("block");
 		},
@@ -54,8 +55,8 @@ export class Views {
 
 	/** Shows what the address names: a section, or one thing. */
 	#go() {
-		const [kind, name] = location.hash.slice(1).split("/");
-		if (name && Object.hasOwn(this.places, kind)) this.places[kind](name);
+		const [kind, name, detail] = location.hash.slice(1).split("/");
+		if (name && Object.hasOwn(this.places, kind)) this.places[kind](name, detail);
 	}
 
 	/** Brings a section into sight, and the focus with it, unless the page has just been opened. */

@@ -6,7 +6,6 @@ import { url } from "./modules.mjs";
 
 const { Model } = await import(url("model"));
 const { recentRange, rowsOf } = await import(url("cells"));
-const { fitsEvenAxis } = await import(url("line"));
 
 /** @type {(height: number) => number} When a block is made: there are 50 a second. */
 const timeOf = height => Date.parse("2030-01-01T00:00:00Z") + height * 20;
@@ -82,11 +81,6 @@ test("the live grid has the reported blocks of two minutes", () => {
 
 	report(model, 1, "push", [1, 6900]);
 	assert.deepEqual(recentRange(model), { first: 1000, span: 6001 });
-});
-
-test("a late minority does not collapse a block's tree", () => {
-	assert.equal(fitsEvenAxis([11, 62, 62, 116, 117, 22_000, 22_100]), false);
-	assert.equal(fitsEvenAxis([11, 62, 62, 116, 117, 170, 220]), true);
 });
 
 test("a bounded number of a newcomer's reports wait until it is a member", () => {

@@ -7,9 +7,12 @@ cd "$(dirname "$0")/../.." || exit
 conda_tools=(python=3.11 ruff=0.16.9 mypy=2.3.0 cryptography=50.0.2)
 npm_tools=(eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2)
 
-# Most modules of the web page have no types yet. Only eslint checks those.
-untyped=(':!web/' ':!block/testdata/vectors.py' ':!proof/testdata/verify.py')
-tests=(':!*.test.js' ':!*/test_*.py')
+untyped=(':!block/testdata/vectors.py' ':!proof/testdata/verify.py')
+tests=(':!*.test.js' ':!*.test.mjs' ':!*/test_*.py')
+
+# These files of the web page have no complete types, so only eslint checks them. Any other file is type-checked.
+untyped_modules='^web/(browser/testdata/grid|testdata/(arrivals|modules)|files/(application|block|blocks|cells|compare|dom|format|grid|gridcanvas|gridframe'
+untyped_modules+='|key|live|main|model|network|pages|peers|replay|search|token|transaction|tree|tx|views))[.]m?js'
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/grapevine
 mkdir -p "$cache" || exit
@@ -43,12 +46,17 @@ python() {
 	return $failed
 }
 
+# Checks the files on the standard input. The checker follows imports into untyped modules, so its findings there are dropped.
+check_types() {
+	{ xargs -0 "$1" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2023 --module nodenext --pretty false 2>&1 || true; } |
+		awk -v untyped="$untyped_modules" '/^[^ ]/ { counts = $0 !~ untyped } counts { print; failed = 1 } END { exit failed }'
+}
+
 javascript() {
 	local dir failed=0
 	dir=$(tools from_npm "${npm_tools[@]}") || return
 	files '*.js' '*.mjs' '*.cjs' | NODE_PATH=$dir/node_modules xargs -0 "$dir/node_modules/.bin/eslint" --config scripts/lint/eslint.config.cjs || failed=1
-	{ files '*.js' '*.mjs' "${untyped[@]}" "${tests[@]}" && files web/files/account.js; } |
-		xargs -0 "$dir/node_modules/.bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2023 --module nodenext || failed=1
+	files '*.js' '*.mjs' "${tests[@]}" | check_types "$dir/node_modules/.bin/tsc" || failed=1
 	return $failed
 }
 

@@ -42,6 +42,6 @@ func TestLayout(t *testing.T) {
 	p.await(t, `(() => {
 		const [application, blocks, peers] = ["application", "blocks", "peers"].map(id => document.getElementById(id));
 		application.hidden = false; // until the page is drawn again
-		return peers.getBoundingClientRect().top - blocks.getBoundingClientRect().bottom < 20 && getComputedStyle(application).border === getComputedStyle(blocks).border;
+		return Math.abs(peers.getBoundingClientRect().top - application.getBoundingClientRect().bottom) < 20 && getComputedStyle(application).border === getComputedStyle(blocks).border;
 	})()`)
 }

@@ -145,7 +145,7 @@ export class TimeLine {
 		} else if (!isTimed) {
 			add(this.#left, row.part.has ? "has not reported when" : "no report");
 		} else if (this.#x(row.final) - this.#x(row.ms) > 3 * this.#radius) {
-			add(this.#x(row.ms) - 4, duration(row.ms), 10);
+			add(this.#x(row.ms) - 4, duration(row.ms), 12);
 			add(this.#x(row.final), duration(row.final));
 		} else {
 			add(this.#x(row.final || row.ms), (Number.isNaN(row.arrived) ? "≤ " : "") + duration(row.ms));

@@ -55,13 +55,13 @@ export function aroundProducer(rows, producer, outer) {
 
 	const least = Math.min(outer.rx, outer.ry);
 	const pitch = least * Math.min(2 * Math.PI / total, ...shares.slice(1).map((share, i) => share - shares[i]));
-	const radius = Math.max(SMALLEST_MARK, Math.min(0.43 * pitch, LARGEST_MARK * 0.6));
+	const radius = Math.max(SMALLEST_MARK, Math.min(0.42 * pitch, LARGEST_MARK * 0.6));
 	return { places, radius, rings: shares.slice(1).map(ringAt) };
 }
 
 /**
- * Returns the share of the whole radius for each depth. Half of the radius is divided evenly, and the other half by the number
- * of peers, so that a crowded ring is a large one.
+ * Returns the share of the whole radius for each depth. It is the mean of two divisions: into rings of equal area, which
+ * leaves room around the producer, and by the number of peers, which makes a crowded ring a large one.
  * @param {number[]} depths
  * @returns {number[]}
  */
@@ -69,7 +69,7 @@ function ringShares(depths) {
 	const deepest = Math.max(1, ...depths), around = depths.filter(depth => depth > 0);
 	return Array.from({ length: deepest + 1 }, (_, ring) => {
 		const within = around.filter(depth => depth <= ring).length;
-		return (ring / deepest + within / Math.max(around.length, 1)) / 2;
+		return (Math.sqrt(ring / deepest) + within / Math.max(around.length, 1)) / 2;
 	});
 }
 

@@ -83,7 +83,7 @@ export class Playback {
 
 	#toggle() {
 		this.#listener.touched();
-		this.#set(this.#ms === Infinity ? 0 : this.#ms, !this.#isPlaying);
+		this.#set(this.#ms >= this.#axis.end ? 0 : this.#ms, !this.#isPlaying);
 	}
 
 	/** @param {KeyboardEvent} event */
@@ -138,7 +138,7 @@ export class Playback {
 		write(byId("block-clock"), duration(ms));
 		write(byId("block-pace"), ms > axis.evenUntil ? "compressed time" : paceText(EVEN_PLAY / axis.evenUntil));
 
-		this.#listener.draw(this.#ms, !this.#reducedMotion.matches);
+		this.#listener.draw(this.#ms > axis.end ? Infinity : ms, !this.#reducedMotion.matches);
 	}
 }
 

@@ -69,17 +69,18 @@ const rowOf = (part, parent, isMissing) => ({
 
 /**
  * A peer pushes a block as soon as it has it, so a push runs between two measured times. Nobody records when the answer to a
- * pull left, or how long a late push waited. Those moves are shown just before they arrive.
+ * pull left, how long a late push waited, or when a peer began to relay shards. Those moves are shown just before they arrive.
  * @param {Row} row
  * @param {Row} sender
  * @param {TimeAxis} axis
  * @returns {{start: number, isStartKnown: boolean}}
  */
 function startOf(row, sender, axis) {
-	const isPromptPush = isPush(row.via) && row.ms <= LATE_AFTER;
+	const isRelayedEarly = row.via === "shards" && sender.via !== "own";
+	const isPromptPush = isPush(row.via) && !isRelayedEarly && row.ms <= LATE_AFTER;
 	if (isPromptPush && sender.arrived < row.arrived) return { start: axis.positionOf(sender.arrived), isStartKnown: true };
 
-	const notBefore = sender.ms < row.ms ? axis.positionOf(sender.ms) : 0;
+	const notBefore = sender.ms < row.ms && !isRelayedEarly ? axis.positionOf(sender.ms) : 0;
 	return { start: Math.max(notBefore, axis.positionOf(row.ms) - LEAD), isStartKnown: false };
 }
 

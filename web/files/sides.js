@@ -7,7 +7,7 @@ import { LATE, MISSING } from "./cells.js";
 /**
  * @typedef {import("./cells.js").Row} Row
  * @typedef {{first: number, end: number}} Hole Adjacent heights whose blocks a peer lacks, or got late. End is the height after them.
- * @typedef {{rows: Row[], hole: Hole | null}} Side The hole covers those of all its rows.
+ * @typedef {{rows: Row[], hole: Hole | null}} Side The hole is the median of those of its rows.
  */
 
 /** Up to so many rows have room for their names, and keep the order of those. */
@@ -24,20 +24,28 @@ export function sidesOf(rows) {
 	const holed = rows.flatMap(row => longestHole(row).map(hole => ({ row, ...hole })));
 	holed.sort((a, b) => a.first - b.first);
 
-	/** @type {Map<Row, Hole>} */
-	const sideHoles = new Map();
-	let shared = { first: 0, end: 0 }, commonEnd = 0; // the holes of a side have a height in common
-	for (const { row, first, end } of holed) {
-		const beginsSide = first >= commonEnd;
-		if (beginsSide) shared = { first, end };
-		commonEnd = beginsSide ? end : Math.min(commonEnd, end);
-		shared.end = Math.max(shared.end, end);
-		sideHoles.set(row, shared);
+	/** @type {(Hole & {row: Row})[][]} The holes of a group have a height in common. */
+	const groups = [];
+	let commonEnd = 0;
+	for (const hole of holed) {
+		const beginsGroup = hole.first >= commonEnd;
+		if (beginsGroup) groups.push([]);
+		groups[groups.length - 1].push(hole);
+		commonEnd = beginsGroup ? hole.end : Math.min(commonEnd, hole.end);
 	}
 
-	const sides = [null, ...new Set(sideHoles.values())].map(hole => ({ hole, rows: rows.filter(row => (sideHoles.get(row) ?? null) === hole) }));
-	return sides.filter(side => side.rows.length > 0);
+	const sides = groups.map(group => {
+		const members = new Set(group.map(({ row }) => row));
+		const hole = { first: median(group.map(({ first }) => first)), end: median(group.map(({ end }) => end)) };
+		return { rows: rows.filter(row => members.has(row)), hole };
+	});
+	const withHole = new Set(holed.map(({ row }) => row));
+	const whole = rows.filter(row => !withHole.has(row));
+	return whole.length ? [{ rows: whole, hole: null }, ...sides] : sides;
 }
+
+/** @type {(numbers: number[]) => number} */
+const median = numbers => numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length / 2)];
 
 /**
  * Returns the same sides with newer rows, so that no row moves. A peer that has left meanwhile keeps its old row.

@@ -14,6 +14,9 @@ import { told, toldArrival } from "./told.js";
  * @typedef {import("./scene.js").Row} Row
  */
 
+/** Two events are told apart if they are this share of the axis apart. */
+const NOTICEABLE = 0.02;
+
 export class Stage {
 	playback;
 	#names;
@@ -107,12 +110,13 @@ export class Stage {
 
 	/** Says how far the block has come, and what has happened last, or to the peer under the pointer. */
 	#narrate() {
-		const rows = this.#shown?.scene.rows ?? [], ms = this.#ms;
+		if (!this.#shown) return;
+		const { rows, axis } = this.#shown.scene, ms = this.#ms;
 		const reached = rows.filter(row => row.ms <= ms), final = rows.filter(row => lookOf(row, ms) === "final");
 		write(byId("block-tally"), `arrived at ${count(reached.length)}, final at ${count(final.length)} of ${count(rows.length)}`);
 
 		const pointed = rows.find(row => row.peer === this.#pointed);
-		write(byId("block-event"), pointed ? told(pointed.part, pointed.isMissing, this.#names.label) : lastEventText(reached, ms, this.#names.label));
+		write(byId("block-event"), pointed ? told(pointed.part, pointed.isMissing, this.#names.label) : lastEventText(reached, ms, axis, this.#names.label));
 	}
 }
 
@@ -129,18 +133,21 @@ function pointIn(place, event) {
 /**
  * @param {Row[]} reached the peers that have the block at a time
  * @param {number} ms that time
+ * @param {Scene["axis"]} axis
  * @param {(id: string) => string} label
  * @returns {string}
  */
-function lastEventText(reached, ms, label) {
+function lastEventText(reached, ms, { positionOf }, label) {
 	if (ms === Infinity) return "Point at a peer to see its way.";
+
+	/** @type {(row: Row) => boolean} With one orderer, the finality follows the arrival at once, and is no news. */
+	const isFinalNews = row => row.final <= ms && positionOf(row.final) - positionOf(row.ms) > NOTICEABLE;
 	/** @type {(row: Row) => number} */
-	const lastChange = row => row.final <= ms ? row.final : row.ms;
-	const row = reached.toSorted((a, b) => lastChange(a) - lastChange(b)).at(-1);
+	const lastNews = row => isFinalNews(row) ? row.final : row.ms;
+	const row = reached.toSorted((a, b) => lastNews(a) - lastNews(b)).at(-1);
 	if (!row) return "";
 
-	const hasBecomeFinal = row.final <= ms && row.final !== row.arrived;
-	return hasBecomeFinal ? `It was final at ${label(row.peer)} after ${duration(row.final)}.` : toldArrival(row.part, label);
+	return isFinalNews(row) ? `It was final at ${label(row.peer)} after ${duration(row.final)}.` : toldArrival(row.part, label);
 }
 
 /**

@@ -60,6 +60,12 @@ test("a push runs between two measured times, and a pull claims no start", () =>
 	assert.deepEqual([400, 490, 500].map(ms => Math.sign(progressOf(s, s.c, ms))), [0, 1, 1]);
 });
 
+test("relayed shards claim no start either", () => {
+	const s = scene([part("a", "own", null, 0, 300), part("b", "shards", "a", 160, 300), part("c", "shards", "b", 161, 300)]);
+	assert.deepEqual([s.b.isStartKnown, s.c.isStartKnown], [true, false]);
+	assert.ok(progressOf(s, s.c, 150) > 0);
+});
+
 test("what is unknown gets no time and no move", () => {
 	const newcomer = { ...part("f", "catch-up", "a", 90_000, 90_000), wasMember: false };
 	const s = scene([

@@ -26,7 +26,7 @@ test("each cut is one side, whether it is open, healing or healed", () => {
 
 	const sides = sidesOf(rows);
 	assert.deepEqual(peersOf(sides), [third(0), third(2), third(1)]);
-	assert.deepEqual(sides.map(side => side.hole), [null, { first: 5, end: 20 }, { first: 40, end: 61 }]);
+	assert.deepEqual(sides.map(side => side.hole), [null, { first: 5, end: 20 }, { first: 41, end: 61 }]);
 });
 
 test("a peer that is always away does not join two cuts", () => {

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Takes the README's picture of the page that every node serves: of a testnet of seven real peers on emulated links, under some load.
-# The small fan-out makes blocks take several hops. Two peers are cut off and catch up, and then a third is cut off.
+# Four of them order, so a block arrives before it is final. The small fan-out makes blocks take several hops.
+# Two peers are cut off and catch up, and then a third is cut off.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -35,7 +36,7 @@ go build -o bin/peer ./cmd/peer
 dir=$(mktemp -d)
 load=
 trap '[[ -z $load ]] || kill "$load"; bin/peer testnet down --dir "$dir/net" >/dev/null; rm -rf -- "$dir"' EXIT
-api=$(bin/peer testnet up -n 7 --latency 50ms --bandwidth 20mbit --fanout 2 --dir "$dir/net" | sed -n 's/^1  *\([^ ]*\).*/\1/p')
+api=$(bin/peer testnet up -n 7 --orderers 4 --latency 50ms --bandwidth 20mbit --fanout 2 --dir "$dir/net" | sed -n 's/^1  *\([^ ]*\).*/\1/p')
 bin/peer testnet load --rate 0.7 --through 0 --duration 5m --dir "$dir/net" >/dev/null 2>&1 &
 load=$!
 
@@ -47,10 +48,13 @@ bin/peer testnet cut 5 6 --dir "$dir/net" >/dev/null
 sleep 38 # until the connections have ended, and no push waits in them
 bin/peer testnet heal --dir "$dir/net" >/dev/null
 sleep 18
-bin/peer testnet cut 3 --dir "$dir/net" >/dev/null
+bin/peer testnet cut 4 --dir "$dir/net" >/dev/null
 sleep 15
 
-"$browser" --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$dir/browser" --window-size=1200,916 \
-	--virtual-time-budget=9000 --screenshot="$dir/page.png" "http://$api/" 2>"$dir/log" || { cat "$dir/log" >&2 && exit 1; }
+# The picture pauses the last block that came to a peer by a second hop of push, before that hop ends.
+height=$(bin/peer testnet logs --dir "$dir/net" | sed -n 's/.*block accepted  height=\([0-9]*\) .*via=push.*hop=1 .*/\1/p' | tail -n 1)
+
+"$browser" --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$dir/browser" --window-size=1200,1119 \
+	--virtual-time-budget=9000 --screenshot="$dir/page.png" "http://$api/#block/$height/90" 2>"$dir/log" || { cat "$dir/log" >&2 && exit 1; }
 mv "$dir/page.png" "$file"
 echo "$file: $(wc -c <"$file") bytes"

@@ -13,6 +13,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
+	"grapevine/internal/text/logline"
 	"grapevine/ledger"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -199,7 +200,7 @@ func (l *loop) beginInstall() {
 	p, from := l.bestSnapshot, l.bestSnapshotFrom
 	l.bestSnapshot = nil
 	clear(l.snapshotPages)
-	l.log.Info("beginning the chain at a snapshot", "height", p.state.Tip.Height, "id", p.state.Tip.ID, "closing_blocks", len(p.closing), "from", from)
+	l.log.Info(logline.BeginningAtSnapshot, "height", p.state.Tip.Height, "id", p.state.Tip.ID, "closing_blocks", len(p.closing), "from", from)
 	l.prefer(from)
 	l.committer.snapshots <- p // never blocks: the core wants only one chain summary until it has been installed
 }

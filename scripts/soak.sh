@@ -22,6 +22,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --abci [N [APPLICATION]]
        scripts/soak.sh --cosmos [TEST [FLAG…]]
        scripts/soak.sh --linearizable [N]
+       scripts/soak.sh --views [N]
        scripts/soak.sh --flips
        scripts/soak.sh --backups
        scripts/soak.sh --lives [D [bft|raft|any]]
@@ -87,6 +88,9 @@ Usage: scripts/soak.sh --long
                 instead of a testnet: N new histories (default 20) of examples/kvstore on four
                 whole nodes in virtual time, each with 20 kills and partitions. Porcupine must
                 find them linearizable, and must find two seeded bugs
+  --views N     instead of a testnet: N drawn testnets (default 48) with a new leader, a
+                newcomer, a cut, restarts and pruning. Stories, reports, live pages and the
+                replay must agree with each other and with the headers. It needs Node.js
   --flips       instead of a testnet: each byte of a small home's files goes bad, one at a
                 time: the same is found in it, or it is refused with the file's name; and
                 some bytes of a ledger with several spans
@@ -289,6 +293,11 @@ linearizable() {
 	exec go test -count=1 -v -run '^TestSoakLinearizable$' -timeout 0 ./examples/kvstore -seeds "${1-20}" -first-seed "$(date +%s)"
 }
 
+views() {
+	(($# < 2)) && [[ ${1-1} =~ ^[1-9][0-9]{0,5}$ ]] || die "--views wants a number, and nothing after it"
+	exec go test -count=1 -v -run '^TestViewsAgree' -timeout 0 ./cmd/peer -views.seeds "${1-48}"
+}
+
 start() {
 	(($# == 1)) || die "--start wants a directory, and nothing after it"
 	go build -o bin/ ./cmd/peer
@@ -425,6 +434,7 @@ while (($#)); do
 	--abci) abci "${@:2}" ;;
 	--cosmos) cosmos "${@:2}" ;;
 	--linearizable) linearizable "${@:2}" ;;
+	--views) views "${@:2}" ;;
 	--start) start "${@:2}" ;;
 	--lives) lives "${@:2}" ;;
 	--worlds) alone "$@" && worlds ;;

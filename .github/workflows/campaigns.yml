@@ -43,6 +43,7 @@ jobs:
           - --scenarios
           - --schedules
           - --simulate
+          - --views
           - --vulnerabilities
           - --worlds
           - -n 7 --rate 200 --duration 2m --kill

@@ -28,7 +28,7 @@ scenario's values.
   bytes/peer     bytes that a peer received per block, overhead included
   copies         bytes that all peers received, divided by the size of all
                  bodies that they needed
-  duplicates     bytes of duplicate bodies, divided by the same size
+  waste          bytes received in vain, divided by the same size (JSON: duplicates)
   hops           largest number of hops of a delivery
   stood still    with several orderers: longest time in which transactions waited
                  and no peer accepted a block

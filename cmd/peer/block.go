@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"io"
@@ -126,11 +127,11 @@ func ordererText(key string) string {
 
 // factText describes how a block reached the node, without the sender.
 func factText(f *apipb.Fact) string {
-	text := fmt.Sprintf("via %s after %s", f.Via, time.Duration(f.Latency).Round(10*time.Microsecond))
+	text := fmt.Sprintf("via %s after %s", cmp.Or(f.Via, "an unknown way"), time.Duration(f.Latency).Round(10*time.Microsecond))
 	if f.From != "" {
 		text += fmt.Sprintf(", hop %d", f.Hop)
 	}
-	return text + fmt.Sprintf(", %d fetched, %.2f duplicates", f.Missing, f.Duplicates)
+	return text + fmt.Sprintf(", %d fetched, %.2f waste", f.Missing, f.Duplicates) // older peers lack the field waste
 }
 
 // contentText returns the payload of a transaction, or what a transaction of another kind does, for one line of a terminal.

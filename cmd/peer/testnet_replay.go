@@ -2,28 +2,21 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
+	"grapevine/cmd/peer/internal/account"
 	"grapevine/internal/api/timeline"
 	"grapevine/internal/text/actionlog"
 	"grapevine/testnet/local"
-	"grapevine/testnet/report"
 	"grapevine/web"
 )
 
-// writeReplay writes a web page that shows how the blocks in the logs spread.
-func writeReplay(file, dir string, n *local.Network, facts []report.Fact) error {
-	actions, err := actionlog.Read(dir)
-	if err != nil {
-		return err
-	}
-
+// writeReplay writes the web page of a replay.
+func writeReplay(file string, r web.Replay) error {
 	var page bytes.Buffer
-	if err := replay(n, facts, actions).Write(&page); err != nil {
+	if err := r.Write(&page); err != nil {
 		return err
 	}
 	if err := os.WriteFile(file, page.Bytes(), 0o644); err != nil {
@@ -32,66 +25,99 @@ func writeReplay(file, dir string, n *local.Network, facts []report.Fact) error 
 	return nil
 }
 
-// replay returns the data of the page. Times are relative to the creation of the first block.
-func replay(n *local.Network, facts []report.Fact, actions []actionlog.Action) web.Replay {
+// replay returns the data of a page that shows some blocks of a run. Times are relative to the creation of the first one.
+func replay(n *local.Network, accounts *account.Run, blocks []*account.Block) web.Replay {
 	run := web.Run{Name: n.ChainID, Peers: []web.Peer{}, Blocks: []web.Block{}, Arrivals: []web.Arrival{}, Curve: [][2]float64{}}
-	numbers := map[string]int{} // by peer ID
 	for _, p := range n.Peers {
-		numbers[p.ID] = p.Index
 		run.Peers = append(run.Peers, web.Peer{Name: fmt.Sprint("peer ", p.Index)})
 	}
-	facts = slices.Clone(facts)
-	slices.SortStableFunc(facts, func(a, b report.Fact) int { return cmp.Or(cmp.Compare(a.Height, b.Height), a.Time.Compare(b.Time)) })
-	createdAt := func(f report.Fact) time.Time { return f.Time.Add(-f.Latency) } // the time of the fact's block
-	var start time.Time
-	for _, f := range facts {
-		last := len(run.Blocks) - 1
-		if last < 0 {
-			start = createdAt(f)
-			run.Start = start.UnixMilli()
-		}
-		if last < 0 || run.Blocks[last].Height != f.Height {
-			run.Blocks = append(run.Blocks, web.Block{Height: f.Height, ID: f.ID.String(), At: float64(createdAt(f).Sub(start).Microseconds()) / 1000, Txs: f.Txs, Bytes: f.Bytes})
-			last++
-		}
-		from, known := numbers[f.From]
-		if !known {
-			from = -1 // the peer created the block, or the sender is unknown
-		}
-		run.Arrivals = append(run.Arrivals, web.Arrival{Block: last, Peer: f.Peer, Way: f.Via.String(), From: from, Hop: f.Hop, After: f.Latency, Arrived: f.Arrived})
-	}
 
-	timeline.Add(&run, shownActions(actions, facts))
-	addAway(&run, n)
+	if len(blocks) > 0 { // otherwise there is no time at which to show anything
+		addBlocks(&run, accounts, blocks)
+		timeline.Add(&run, withoutTheEnd(accounts.Actions, len(n.Peers)))
+		addLogs(&run, accounts, blocks)
+		addCrashes(&run, n, accounts)
+	}
 	return web.Replay{Title: fmt.Sprintf("%s: %d peers, %d blocks", n.ChainID, len(run.Peers), len(run.Blocks)), Runs: []web.Run{run}}
 }
 
-// shownActions omits the stops that follow the last block, so that the replay of a stopped testnet does not end with all peers away.
-// The facts are sorted by height. Without any, a replay has no time at which to show actions.
-func shownActions(actions []actionlog.Action, facts []report.Fact) []actionlog.Action {
-	if len(facts) == 0 {
-		return nil
-	}
+func inMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-	end := facts[len(facts)-1].Time
-	return slices.DeleteFunc(slices.Clone(actions), func(a actionlog.Action) bool { return a.Kind == actionlog.Stop && a.Time.After(end) })
-}
+// addBlocks adds blocks and their arrivals. Of a fork it adds the block that was accepted first.
+func addBlocks(run *web.Run, accounts *account.Run, blocks []*account.Block) {
+	start := blocks[0].Made
+	run.Start = start.UnixMilli()
 
-// addAway marks the peers that are down as away. Nothing records when a process crashed by itself, so such a peer counts as away from
-// the arrival of its last block, and only if other peers have later blocks.
-func addAway(run *web.Run, n *local.Network) {
-	last := make([]web.Arrival, len(run.Peers)) // by peer: the last arrival
-	for _, a := range run.Arrivals {            // sorted by height
-		last[a.Peer] = a
-	}
-	for i, a := range last {
-		hasBlocks, hasLastBlock := a.Way != "", a.Block == len(run.Blocks)-1
-		if !hasBlocks || hasLastBlock {
+	for i, b := range blocks {
+		if i > 0 && blocks[i-1].Height == b.Height {
 			continue
 		}
-		if running, err := n.Peers[i].Process.Running(); err == nil && !running {
-			since := run.Blocks[a.Block].At + float64(a.After.Microseconds())/1000
-			timeline.SetAway(&run.Peers[i], since, true)
+		for _, f := range b.Facts {
+			a := web.Arrival{Block: len(run.Blocks), Peer: f.Peer, Way: f.Via.String(), From: -1, Hop: f.Hop, After: f.Latency, Arrived: f.Arrived}
+			if sender := accounts.NumberOf(f.From); sender != nil {
+				a.From = *sender
+			}
+			run.Arrivals = append(run.Arrivals, a)
+		}
+		run.Blocks = append(run.Blocks, web.Block{
+			Height: b.Height, ID: b.ID.String(), At: inMillis(b.Made.Sub(start)), Txs: b.Txs, Bytes: b.Bytes, Producer: b.Producer,
+		})
+	}
+}
+
+// addLogs adds when each peer joined, and which blocks its log says nothing about.
+func addLogs(run *web.Run, accounts *account.Run, blocks []*account.Block) {
+	start, tip := blocks[0].Made, blocks[len(blocks)-1].Height
+	for i, log := range accounts.Logs {
+		peer := &run.Peers[i]
+		if log.Joined.After(start) {
+			peer.Joins = inMillis(log.Joined.Sub(start))
+		}
+		for _, r := range log.Unlogged(tip) {
+			peer.Unlogged = append(peer.Unlogged, [2]uint64{r.First, r.Last})
+		}
+	}
+}
+
+// withoutTheEnd omits the last action if it has stopped the testnet, so that the replay does not end with all peers away.
+func withoutTheEnd(actions []actionlog.Action, peers int) []actionlog.Action {
+	isDown := map[int]bool{}
+	for _, a := range actions {
+		for _, peer := range a.Peers {
+			switch a.Kind {
+			case actionlog.Stop, actionlog.Kill:
+				isDown[peer] = true
+			case actionlog.Start, actionlog.Add:
+				delete(isDown, peer)
+			default: // the process remains
+			}
+		}
+	}
+
+	last := len(actions) - 1
+	if last >= 0 && actions[last].Kind == actionlog.Stop && len(isDown) == peers {
+		return actions[:last]
+	}
+	return actions
+}
+
+func isKnownToBeDown(p local.Peer) bool {
+	running, err := p.Process.Running()
+	return err == nil && !running
+}
+
+// addCrashes marks the peers that are down as away. Nothing records when a process crashed by itself, so such a peer counts as away from
+// the arrival of its last block, and only if other peers have later blocks.
+func addCrashes(run *web.Run, n *local.Network, accounts *account.Run) {
+	last := map[int]web.Arrival{}    // by peer
+	for _, a := range run.Arrivals { // sorted by height
+		last[a.Peer] = a
+	}
+
+	tip := run.Blocks[len(run.Blocks)-1].Height
+	for peer, a := range last {
+		if accounts.Logs[peer].Height < tip && isKnownToBeDown(n.Peers[peer]) {
+			timeline.SetAway(&run.Peers[peer], run.Blocks[a.Block].At+inMillis(a.After), true)
 		}
 	}
 }

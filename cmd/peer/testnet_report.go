@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math"
 	"os"
 	"slices"
@@ -14,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/cmd/peer/internal/blocklog"
+	"grapevine/cmd/peer/internal/account"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
@@ -25,11 +24,11 @@ const testnetReportHelp = `Show how each block spread, according to the logs of 
 For the comparison the command requests from each peer every block that it holds. The
 exit code is 6 if the ledgers have forked, or if a peer is still behind after --timeout.
 
-A latency is the time from a block's creation to its acceptance by a peer other than the
-orderer. With --last the table, its totals and the JSON have only the last blocks. The
-command warns if the logs lack blocks. It does not compare the ledgers of peers that are
-down or paused, so of a stopped testnet it reads only the logs. If all peers have ended without
-peer testnet down, it prints the same, and the exit code is 4.
+A latency is the time from a block's creation until it is final at a peer. Its producer and
+peers that joined later have none. With --last the table, its totals and the JSON have only
+the last blocks. The command says why logs lack blocks. It does not compare the ledgers of
+peers that are down or paused, so of a stopped testnet it reads only the logs. If all peers
+have ended without peer testnet down, it prints the same, and the exit code is 4.
 
 In JSON, asked is the number of compared peers, and down lists the others. If agree is
 false, then fork is the height of a fork, behind lists peers, or no peer was asked.`
@@ -61,18 +60,22 @@ func testnetReport() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		logs, err := n.readBlockLogs(r.Down, finding.Heights)
+		run, err := n.readAccounts()
 		if err != nil {
 			return err
 		}
-		if r.Asked == 0 {
-			r.Height = slices.Max(logs.heights)
+		for i, peer := range n.numbersExcept(r.Down) {
+			run.Logs[peer].Reached(finding.Heights[i])
 		}
-		facts := report.Last(logs.facts, last)
+		if r.Asked == 0 {
+			r.Height = run.Height()
+		}
+		blocks := run.Last(last)
+		facts := account.Facts(blocks)
 		r.Blocks = report.Merge(facts)
 
 		if page != "" {
-			if err := writeReplay(page, *dir, n.Network, facts); err != nil {
+			if err := writeReplay(page, replay(n.Network, run, blocks)); err != nil {
 				return err
 			}
 		}
@@ -85,7 +88,7 @@ func testnetReport() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		logs.warnOfGap(r, last)
+		warnOfGaps(run, r, last)
 		if r.Asked == 0 {
 			return n.checkTakenDown()
 		}
@@ -189,91 +192,26 @@ func (n *network) runningPeers() (up []ledgers.Peer, down []int, err error) {
 	return up, down, nil
 }
 
-// blockLogs is what the logs of a testnet say about blocks.
-type blockLogs struct {
-	facts   []report.Fact
-	heights []uint64 // by peer: the greatest height that it is known to have reached
-}
-
-// readBlockLogs reads the logs of all peers, given those that are down, and the heights of the others.
-func (n *network) readBlockLogs(down []int, heights []uint64) (*blockLogs, error) {
-	logs := &blockLogs{heights: make([]uint64, len(n.Peers))}
-	for i, peer := range n.numbersExcept(down) {
-		logs.heights[peer] = heights[i]
+// readAccounts reads the logs of all peers, and prints a warning for each file that it leaves out.
+func (n *network) readAccounts() (*account.Run, error) {
+	run, err := account.ReadTestnet(n.dir, n.Peers, nil)
+	if err != nil {
+		return nil, err
 	}
-
-	for _, p := range n.Peers {
-		f, err := os.Open(p.Log())
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // the peer was never started
-		}
-		if err != nil {
-			return nil, err
-		}
-		err = logs.read(p.Index, f)
-		f.Close()
-		if err != nil {
-			return nil, err
-		}
+	for _, warning := range run.Warnings {
+		fmt.Fprintln(os.Stderr, warning)
 	}
-	return logs, nil
+	return run, nil
 }
 
-func (l *blockLogs) read(peer int, log io.Reader) error {
-	_, err := report.ReadLines(peer, log, func(line report.Line) {
-		var summary struct {
-			To uint64 `json:"to_height"`
-		}
-		switch {
-		case line.Fact != nil:
-			l.facts = append(l.facts, *line.Fact)
-			l.heights[peer] = max(l.heights[peer], line.Fact.Height)
-		case line.Msg == blocklog.SummaryMessage && line.Decode(&summary) == nil:
-			l.heights[peer] = max(l.heights[peer], summary.To)
-		}
-	})
-	return err
-}
-
-// warnOfGap prints a warning if the logs lack some of the last blocks, or if they may lack all.
-func (l *blockLogs) warnOfGap(r report.Report, last int) {
-	gap := l.gap(last)
+// warnOfGaps prints a warning if logs lack some of the last blocks, or if they may lack all.
+func warnOfGaps(run *account.Run, r report.Report, last int) {
 	if r.Asked == 0 && r.Height == 0 {
-		gap = "the logs mention no block"
+		fmt.Fprintln(os.Stderr, "the logs mention no block: none was made, the logs were truncated, or log_level is above info")
 	}
-	if gap != "" {
-		fmt.Fprintf(os.Stderr, "%s: a peer omits blocks from its log if log_level is above info, or if log_blocks is summary\n", gap)
+	for _, gap := range run.Gaps(last) {
+		fmt.Fprintln(os.Stderr, gap)
 	}
-}
-
-// gap says how many of the last blocks the logs have, or of all blocks if last is 0. It returns "" if no log lacks one.
-func (l *blockLogs) gap(last int) string {
-	tip := slices.Max(l.heights)
-	var skipped uint64
-	if last > 0 && uint64(last) < tip {
-		skipped = tip - uint64(last)
-	}
-
-	logged := make([][]uint64, len(l.heights)) // by peer
-	for _, f := range l.facts {
-		if f.Height > skipped {
-			logged[f.Peer] = append(logged[f.Peer], f.Height)
-		}
-	}
-
-	if got, want := countDistinct(slices.Concat(logged...)), int(tip-skipped); got < want {
-		return fmt.Sprintf("the logs have %d of %s", got, report.Count(want, "block"))
-	}
-	for peer, height := range l.heights {
-		if got, want := countDistinct(logged[peer]), int(height)-int(skipped); got < want {
-			return fmt.Sprintf("the log of peer %d has %d of %s", peer, got, report.Count(want, "block"))
-		}
-	}
-	return ""
-}
-
-func countDistinct(heights []uint64) int {
-	return len(slices.Compact(slices.Sorted(slices.Values(heights))))
 }
 
 // checkResult is the output of peer testnet check.

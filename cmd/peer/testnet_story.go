@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -22,11 +21,11 @@ block or of one of its transactions; the first 8 digits are enough. The default 
 block. The testnet may be down, unless the command has to look up a transaction.
 
 Each peer stands below the neighbour from which it got the block. Times count from the
-block's creation. A peer pushes a block on at once, but accepts it only when it has the body,
-all earlier blocks and, with several orderers, the seal. So it may accept it after its children.
+block's creation. It has ARRIVED when the peer has all of it, and is FINAL when the peer also
+has all earlier blocks and, with several orderers, the seal. A peer pushes a block on before that.
 
 Pushes, duplicates and the reasons of pulls are known only for blocks that were made while
-the testnet ran with --log-gossip. The exit code is 3 if no log has the block.`
+the peers ran with --log-gossip. The exit code is 3 if no log has the block.`
 
 func testnetStory() *cobra.Command {
 	cmd := &cobra.Command{
@@ -61,11 +60,11 @@ func testnetStory() *cobra.Command {
 
 // storyHeight returns the height of the block that the arguments of peer testnet story mean.
 func (n *network) storyHeight(ctx context.Context, args []string) (uint64, error) {
-	logs, err := n.readBlockLogs(nil, make([]uint64, len(n.Peers)))
+	run, err := n.readAccounts()
 	if err != nil {
 		return 0, err
 	}
-	last := slices.Max(logs.heights)
+	last := run.Height()
 	if len(args) == 0 {
 		return max(last, 1), nil
 	}
@@ -81,9 +80,9 @@ func (n *network) storyHeight(ctx context.Context, args []string) (uint64, error
 		return 0, cli.Usagef("%q: want a height from 1, or an ID: 8 to 64 hexadecimal digits, an even number", args[0])
 	}
 
-	for _, f := range logs.facts {
-		if bytes.HasPrefix(f.ID[:], prefix) {
-			return f.Height, nil
+	for _, b := range run.Blocks {
+		if bytes.HasPrefix(b.ID[:], prefix) {
+			return b.Height, nil
 		}
 	}
 	return n.heightOfTx(ctx, args[0])
@@ -99,33 +98,43 @@ func (n *network) heightOfTx(ctx context.Context, id string) (uint64, error) {
 	defer cancel()
 
 	type answer struct {
-		status string
-		height uint64
-		err    error
+		status   string
+		height   uint64
+		isPruned bool // the peer no longer knows the transactions of all blocks
+		err      error
 	}
 	answers := make(chan answer, len(up))
 	for _, p := range up {
 		go func() {
 			t, err := p.Client.FindTx(ctx, id)
-			answers <- answer{t.GetStatus(), t.GetHeight(), err}
+			status, _ := p.Client.Status(ctx) // a failure only omits a hint
+			answers <- answer{t.GetStatus(), t.GetHeight(), status.GetBase() > 1, err}
 		}()
 	}
 
 	var failures []error
-	problem := fmt.Errorf("neither a block in the logs nor a committed transaction has the ID %s", id)
+	hint := ""
+	var pending error
 	for range up {
 		a := <-answers
+		if a.isPruned {
+			hint = "; it may be in a block that peers have pruned: give that block's height"
+		}
 		switch {
 		case a.err != nil:
 			failures = append(failures, a.err)
 		case a.status == api.StatusCommitted:
 			return a.height, nil
 		case a.status == api.StatusPending:
-			problem = fmt.Errorf("transaction %s still waits for its block: see peer testnet status", id)
+			pending = fmt.Errorf("transaction %s still waits for its block: see peer testnet status", id)
 		}
 	}
-	if len(failures) == len(up) {
-		return 0, failures[0]
+
+	switch {
+	case pending != nil:
+		return 0, cli.NotFound(pending)
+	case len(failures) == len(up):
+		return 0, fmt.Errorf("%w%s", failures[0], hint)
 	}
-	return 0, cli.NotFound(problem)
+	return 0, cli.NotFound(fmt.Errorf("neither a block in the logs nor a committed transaction has the ID %s%s", id, hint))
 }

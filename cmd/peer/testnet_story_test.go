@@ -21,13 +21,13 @@ func TestStoryFindsABlockByHeightOrID(t *testing.T) {
 	tx := regexp.MustCompile(`[0-9a-f]{64}`).FindString(submitted.Out)
 	testkit.Wait(t, "both logs have the block", func() bool { return strings.Contains(n.do(t, "story").Out, "2 of 2 peers") })
 
-	n.prints(t, "story "+tx, "block 1 ", "└─ peer 1", "nobody chose it", "(tip 0)")
+	n.prints(t, "story "+tx, "block 1 ", "└─ peer 1", "Push is off", "(tip 0)")
 	blockID := regexp.MustCompile(`[0-9a-f]{8}`).FindString(n.do(t, "story").Out)
 	n.do(t, "story", "12345678").Want(t, cli.ExitNotFound, "no transaction", "12345678")
 
 	n.do(t, "down").Want(t, cli.ExitOK)
 	n.prints(t, "story "+blockID, "block 1 ")
-	n.prints(t, "story 1 -o json", `"via":"pull"`, `"missed":true`)
+	n.prints(t, "story 1 -o json", `"via":"pull"`, `"missed":false`, `"push":false`)
 	n.do(t, "story", "2").Want(t, cli.ExitNotFound, "end at block 1")
 	n.do(t, "story", "0").Want(t, cli.ExitUsage, "a height from 1")
 	n.do(t, "story", tx).Want(t, cli.ExitUnreachable, "peer testnet up")

@@ -44,6 +44,10 @@ func (v *Via) UnmarshalText(text []byte) error {
 	return nil
 }
 
+// IsDelivery reports whether an arrival counts in latencies: a peer that was a member when the block was made has got it from another
+// peer, in a known way.
+func IsDelivery(via Via, isNewcomer bool) bool { return via != Own && via != Unknown && !isNewcomer }
+
 // Facts describe how a block arrived at a peer.
 type Facts struct {
 	Via                    Via

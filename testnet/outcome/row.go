@@ -346,7 +346,7 @@ var Columns = slices.Concat(runColumns, []report.Column[Row]{
 	{Head: "max", Cell: func(r Row) string { return r.Max.Millis() }},
 	{Head: "bytes/peer", Cell: func(r Row) string { return r.BytesPerPeer.Size() }},
 	{Head: "copies", Cell: func(r Row) string { return r.Redundancy.Times() }, Spare: 2},
-	{Head: "duplicates", Cell: func(r Row) string { return r.Duplicates.Times() }, Spare: 4},
+	{Head: "waste", Cell: func(r Row) string { return r.Duplicates.Times() }, Spare: 4},
 	{Head: "idle/peer/s", Cell: func(r Row) string { return r.Idle.Size() }, Spare: 6},
 	{Head: "busiest up", Cell: func(r Row) string { return r.Busiest.Times() }, Spare: 6},
 	{Head: "orderer up", Cell: func(r Row) string { return r.Orderer.Times() }, Spare: 6},

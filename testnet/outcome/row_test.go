@@ -197,9 +197,9 @@ func ExampleWriteTable() {
 		fmt.Fprint(os.Stdout, strings.TrimLeft(line, " "))
 	}
 	// Output:
-	// protocol    world  peers  blocks  by push      p50      p90      p99      max  bytes/peer  copies  duplicates  idle/peer/s  busiest up  orderer up  hops
-	// grapevine   events      6       2   60.0 %  20.0 ms  40.0 ms  40.0 ms  40.0 ms       625 B    1.25        0.20        500 B        2.50        2.00     5
-	// membership-only  packets      2       0        –        –        –        –        –       200 B       –           –            –           –           –     –
+	// protocol    world  peers  blocks  by push      p50      p90      p99      max  bytes/peer  copies  waste  idle/peer/s  busiest up  orderer up  hops
+	// grapevine   events      6       2   60.0 %  20.0 ms  40.0 ms  40.0 ms  40.0 ms       625 B    1.25   0.20        500 B        2.50        2.00     5
+	// membership-only  packets      2       0        –        –        –        –        –       200 B       –      –            –           –           –     –
 }
 
 func ExampleWriteTable_withoutBlocks() {

@@ -20,7 +20,7 @@ type line struct {
 
 // latency formats a percentile in milliseconds. It returns unknown when there are no latencies.
 func (l line) latency(ms float64) string {
-	if l.arrivals() == 0 {
+	if !l.hasLatencies() {
 		return unknown
 	}
 	return Figure(ms).Millis()
@@ -41,7 +41,7 @@ var columns = []Column[line]{
 	{Head: "shards", Cell: func(l line) string { return strconv.Itoa(l.Shards) }},
 	{Head: "pull", Cell: func(l line) string { return strconv.Itoa(l.Pull) }},
 	{Head: "catch-up", Cell: func(l line) string { return strconv.Itoa(l.Catchup) }},
-	{Head: "duplicates", Cell: func(l line) string { return Figure(l.Duplicates).Times() }, Spare: 3},
+	{Head: "waste", Cell: func(l line) string { return Figure(l.Waste).Times() }, Spare: 3},
 	{Head: "shards in", Cell: func(l line) string { return strconv.Itoa(l.ShardsIn) }, Spare: 6},
 	{Head: "from", Cell: func(l line) string { return Figure(l.ShardsFrom).Show("%.1f", 1) }, Spare: 6},
 	{Head: "surplus", Cell: func(l line) string { return Size(l.ShardsVain) }, Spare: 6},

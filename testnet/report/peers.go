@@ -27,7 +27,7 @@ func newPeerLine(head string) *peerLine {
 
 func (l *peerLine) count(f Fact) {
 	l.counts[f.Via]++
-	if f.Via != arrival.Own {
+	if arrival.IsDelivery(f.Via, f.Newcomer) {
 		l.spread.Add(f.Via, f.Latency)
 	}
 }

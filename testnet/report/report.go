@@ -17,8 +17,8 @@
 //
 //   - Each peer counts once for a block, with its first log line. A peer that is killed after it
 //     accepted a block and before it stored the block accepts it again.
-//   - The producer's own acceptance (via "own") counts in the number of peers, and not in the
-//     latencies.
+//   - The acceptances of the producer (via "own") and of newcomers count in the number of peers,
+//     and not in the latencies: see arrival.IsDelivery.
 //   - Two blocks at the same height have two rows, so that a fork is visible.
 //
 // Percentiles are by nearest rank: the p95 of seven latencies is the largest.
@@ -56,20 +56,24 @@ type Report struct {
 
 // Block is how one block spread.
 type Block struct {
-	Height     uint64   `json:"height"`
-	ID         block.ID `json:"id"`
-	Txs        int      `json:"txs"`
-	Bytes      int      `json:"bytes"`
-	Peers      int      `json:"peers"`  // number of peers that accepted the block, including the producer
-	P50        float64  `json:"p50_ms"` // median latency, without the producer
-	P95        float64  `json:"p95_ms"`
-	Max        float64  `json:"max_ms"`
-	HopMax     int      `json:"hop_max"`
-	Push       int      `json:"push"`       // number of peers that got the block by push
-	Shards     int      `json:"shards"`     // number of peers that got the block by shards
-	Pull       int      `json:"pull"`       // number of peers that got the block by pull
-	Catchup    int      `json:"catchup"`    // number of peers that got the block by catch-up
-	Duplicates float64  `json:"duplicates"` // mean size of the duplicates at a peer, in bodies
+	Height    uint64   `json:"height"`
+	ID        block.ID `json:"id"`
+	Txs       int      `json:"txs"`
+	Bytes     int      `json:"bytes"`
+	Producer  string   `json:"producer,omitempty"` // peer ID; empty: unknown
+	Peers     int      `json:"peers"`              // number of peers that accepted the block, including the producer
+	P50       float64  `json:"p50_ms"`             // median latency, without the producer and newcomers
+	P95       float64  `json:"p95_ms"`
+	Max       float64  `json:"max_ms"`
+	HopMax    int      `json:"hop_max"`
+	Push      int      `json:"push"`                // number of peers that got the block by push
+	Shards    int      `json:"shards"`              // number of peers that got the block by shards
+	Pull      int      `json:"pull"`                // number of peers that got the block by pull
+	Catchup   int      `json:"catchup"`             // number of peers that got the block by catch-up
+	Newcomers int      `json:"newcomers,omitempty"` // number of the peers in these four that first started after the block was made
+	Waste     float64  `json:"waste"`               // mean of the bytes that a peer received in vain, for each byte of the body
+	// Deprecated: use Waste.
+	Duplicates float64 `json:"duplicates"`
 
 	ShardsIn   int     `json:"shards_in"`   // useful shards that all peers received
 	ShardsFrom float64 `json:"shards_from"` // mean number of peers from which a peer received useful shards
@@ -88,6 +92,7 @@ func Merge(facts []Fact) []Block {
 	for _, group := range byBlock(facts) {
 		b := summary(group)
 		b.Height, b.ID, b.Txs, b.Bytes, b.Peers = group[0].Height, group[0].ID, group[0].Txs, group[0].Bytes, len(group)
+		b.Producer = group[0].Producer
 		blocks = append(blocks, b)
 	}
 	return blocks
@@ -147,6 +152,7 @@ func byBlock(facts []Fact) [][]Fact {
 func summary(facts []Fact) Block {
 	var b Block
 	var s Spread
+	ways := map[arrival.Via]int{}
 	senders, receivers := 0, 0 // of useful shards, summed over the facts
 	for _, f := range facts {
 		b.ShardsIn, b.ShardsVain, senders = b.ShardsIn+f.ShardsIn, b.ShardsVain+f.ShardsVain, senders+f.ShardsFrom
@@ -154,22 +160,28 @@ func summary(facts []Fact) Block {
 			receivers++
 		}
 		b.HopMax = max(b.HopMax, f.Hop)
-		b.Duplicates += f.Duplicates
-		if f.Via != arrival.Own {
+		b.Waste += f.Duplicates
+		ways[f.Via]++
+		if arrival.IsDelivery(f.Via, f.Newcomer) {
 			s.Add(f.Via, f.Latency)
 		}
 	}
-	b.Push, b.Shards, b.Pull, b.Catchup = s.Count(arrival.Push), s.Count(arrival.Shards), s.Count(arrival.Pull), s.Count(arrival.CatchUp)
+
+	b.Push, b.Shards, b.Pull, b.Catchup = ways[arrival.Push], ways[arrival.Shards], ways[arrival.Pull], ways[arrival.CatchUp]
+	b.Newcomers = b.arrivals() - len(s.latencies)
 	b.ShardsFrom = math.Round(100*float64(senders)/float64(max(receivers, 1))) / 100 // two decimal places
-	if n := b.arrivals(); n > 0 {
-		b.Duplicates = math.Round(100*b.Duplicates/float64(n)) / 100
+	b.Waste = math.Round(100*b.Waste/float64(max(b.arrivals(), 1))) / 100
+	b.Duplicates = b.Waste
+	if b.hasLatencies() {
 		b.P50, b.P95, b.Max = float64(s.Rank(50)), float64(s.Rank(95)), float64(s.Rank(100))
 	}
 	return b
 }
 
-// arrivals returns the number of latencies behind the percentiles.
+// arrivals returns the number of peers that got the block from another one.
 func (b Block) arrivals() int { return b.Push + b.Shards + b.Pull + b.Catchup }
+
+func (b Block) hasLatencies() bool { return b.arrivals() > b.Newcomers }
 
 // Spread collects the latencies of deliveries, and counts the deliveries by each way. It can cover one
 // block or several.
@@ -314,7 +326,7 @@ func ReadLog(peer int, r io.Reader) (facts []Fact, unread int, err error) {
 func ReadLines(peer int, r io.Reader, with func(Line)) (unread int, err error) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	for {
-		raw, err := in.ReadBytes('\n')
+		raw, err := readLineEnd(in)
 		if errors.Is(err, io.EOF) {
 			return unread, nil
 		}
@@ -326,6 +338,24 @@ func ReadLines(peer int, r io.Reader, with func(Line)) (unread int, err error) {
 			unread++
 		} else {
 			with(l)
+		}
+	}
+}
+
+// maxLine is more than the length of any line that a peer logs.
+const maxLine = 1 << 20
+
+// readLineEnd returns the next line, or only the end of one above maxLine. A log that is truncated while its writer does not append begins
+// with as many zeros as it had bytes.
+func readLineEnd(in *bufio.Reader) (line []byte, err error) {
+	for {
+		part, err := in.ReadSlice('\n')
+		line = append(line, part...)
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return line, err
+		}
+		if len(line) > maxLine {
+			line = append(line[:0], part...)
 		}
 	}
 }

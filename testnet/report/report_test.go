@@ -4,9 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -121,17 +123,53 @@ func TestMerge(t *testing.T) {
 		{Peer: 3, Height: 1, ID: idA, Txs: 5, Bytes: 50, Via: arrival.Pull, Hop: 3, Latency: ms(20), Time: at(1)},
 		{Peer: 3, Height: 1, ID: idA, Txs: 5, Bytes: 50, Via: arrival.CatchUp, Latency: ms(9000), Time: at(9)}, // again, after a kill
 	}
-	want := `[{"height":1,"id":"` + idA.String() + `","txs":5,"bytes":50,"peers":4,"p50_ms":4,"p95_ms":20,"max_ms":20,"hop_max":3,"push":1,"shards":1,"pull":1,"catchup":0,"duplicates":0.1,"shards_in":54,"shards_from":1.5,"shards_vain":30},` +
-		`{"height":2,"id":"` + idB.String() + `","txs":1,"bytes":10,"peers":1,"p50_ms":900,"p95_ms":900,"max_ms":900,"hop_max":0,"push":0,"shards":0,"pull":0,"catchup":1,"duplicates":0.6,"shards_in":0,"shards_from":0,"shards_vain":0}]`
+	want := `[{"height":1,"id":"` + idA.String() + `","txs":5,"bytes":50,"peers":4,"p50_ms":4,"p95_ms":20,"max_ms":20,"hop_max":3,"push":1,"shards":1,"pull":1,"catchup":0,"waste":0.1,"duplicates":0.1,"shards_in":54,"shards_from":1.5,"shards_vain":30},` +
+		`{"height":2,"id":"` + idB.String() + `","txs":1,"bytes":10,"peers":1,"p50_ms":900,"p95_ms":900,"max_ms":900,"hop_max":0,"push":0,"shards":0,"pull":0,"catchup":1,"waste":0.6,"duplicates":0.6,"shards_in":0,"shards_from":0,"shards_vain":0}]`
 	got, err := json.Marshal(Merge(facts))
 	if err != nil || string(got) != want {
 		t.Errorf("got  %s, %v\nwant %s", got, err, want)
 	}
 	total := Totals(facts)
 	wantTotal := Total{Blocks: 2, Block: Block{Txs: 6, Bytes: 60, P50: 4, P95: 900, Max: 900, HopMax: 3,
-		Push: 1, Shards: 1, Pull: 1, Catchup: 1, Duplicates: 0.23, ShardsIn: 54, ShardsFrom: 1.5, ShardsVain: 30}}
+		Push: 1, Shards: 1, Pull: 1, Catchup: 1, Waste: 0.23, Duplicates: 0.23, ShardsIn: 54, ShardsFrom: 1.5, ShardsVain: 30}}
 	if total != wantTotal {
 		t.Errorf("totals are %+v\nwant %+v", total, wantTotal)
+	}
+}
+
+func TestNewcomersCountInWaysButNotInLatencies(t *testing.T) {
+	facts := []Fact{
+		{Peer: 1, Height: 1, ID: idA, Via: arrival.Push, Latency: 10 * time.Millisecond},
+		{Peer: 2, Height: 1, ID: idA, Via: arrival.CatchUp, Latency: 114 * time.Second, Newcomer: true},
+	}
+	if b := Merge(facts)[0]; b.Max != 10 || b.Catchup != 1 || b.Newcomers != 1 {
+		t.Errorf("got %+v: want a maximum of 10 ms, and one newcomer by catch-up", b)
+	}
+
+	var table strings.Builder
+	if err := (Report{Peers: 3}).WritePeers(&table, 0, facts); err != nil || strings.Contains(table.String(), "114000") {
+		t.Errorf("the table by peers has the newcomer's time (error %v):\n%s", err, &table)
+	}
+}
+
+// zeros reads as zeros for ever.
+type zeros struct{}
+
+func (zeros) Read(p []byte) (int, error) {
+	clear(p)
+	return len(p), nil
+}
+
+func TestZerosOfATruncationTakeNoMemory(t *testing.T) {
+	const hole = 64 << 20
+	log := io.MultiReader(io.LimitReader(zeros{}, hole-10), strings.NewReader(logOf(Fact{Height: 1, ID: idA})))
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	facts, _, err := ReadLog(0, log)
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || len(facts) != 1 || allocated > hole/4 {
+		t.Errorf("got %d facts for %d allocated bytes, error %v: want the line after the zeros", len(facts), allocated, err)
 	}
 }
 
@@ -274,8 +312,8 @@ func TestTableFitsAWidth(t *testing.T) {
 		without string
 	}{
 		{0, ""}, {140, ""},
-		{100, "(in 100 columns without bytes)"},
-		{80, "(in 80 columns without id, bytes, duplicates)"},
+		{95, "(in 95 columns without bytes)"},
+		{80, "(in 80 columns without id, bytes, waste)"},
 	} {
 		var b strings.Builder
 		r := Report{Peers: 200, Asked: 200, Blocks: Merge(facts)}
@@ -307,9 +345,9 @@ func ExampleReport_WriteTable() {
 		fmt.Print(strings.TrimLeft(line, " "))
 	}
 	// Output:
-	// height        id  txs    bytes  peers     p50     p95     max  hops  push  pull  catch-up  duplicates
-	// 1  aa000000    5  1.6 KiB    2/2  3.0 ms  3.0 ms  3.0 ms     1     1     0         0        0.04
-	// total   1 block    5  1.6 KiB         3.0 ms  3.0 ms  3.0 ms     1     1     0         0        0.04
+	// height        id  txs    bytes  peers     p50     p95     max  hops  push  pull  catch-up  waste
+	// 1  aa000000    5  1.6 KiB    2/2  3.0 ms  3.0 ms  3.0 ms     1     1     0         0   0.04
+	// total   1 block    5  1.6 KiB         3.0 ms  3.0 ms  3.0 ms     1     1     0         0   0.04
 	// 2 peers, height 1: the ledgers agree
 }
 
@@ -324,9 +362,9 @@ func ExampleReport_WriteTable_shards() {
 		panic(err)
 	}
 	// Output:
-	// height        id   txs    bytes  peers       p50       p95       max  hops  push  shards  pull  catch-up  duplicates  shards in  from  surplus
-	//      1  aa000000  4000  1.0 MiB    3/3  130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0        0.00       1040   1.5  4.0 KiB
-	//  total   1 block  4000  1.0 MiB         130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0        0.00       1040   1.5  4.0 KiB
+	// height        id   txs    bytes  peers       p50       p95       max  hops  push  shards  pull  catch-up  waste  shards in  from  surplus
+	//      1  aa000000  4000  1.0 MiB    3/3  130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0   0.00       1040   1.5  4.0 KiB
+	//  total   1 block  4000  1.0 MiB         130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0   0.00       1040   1.5  4.0 KiB
 	// 3 peers, height 1: the ledgers agree
 }
 

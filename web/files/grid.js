@@ -22,7 +22,7 @@ const LEGEND = [
 	{ state: "catch-up", meaning: "fetched after a gap" },
 	{ state: MISSING, meaning: "away or behind" },
 	{ state: LATE, meaning: `took more than ${seconds(LATE_AFTER)}`, isRare: true },
-	{ state: UNREPORTED, meaning: "has it, way unknown", isRare: true },
+	{ state: UNREPORTED, meaning: "has it; way unknown, as from before a restart", isRare: true },
 ];
 
 /** Zooming in ends at so many columns. */

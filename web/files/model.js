@@ -238,8 +238,9 @@ export class Model {
 		if (block.seen ? !sameID(block.id, a.id) : block.early.length === this.limits.early) return;
 		const peer = this.#peer(a.peer_id), reporter = own ? { id: "" } : this.#peer(a.reporter);
 		if (!peer || !reporter) return;
+		const from = this.#peer(a.from)?.id ?? a.from ?? ""; // the node names only peers that it knows, but the list of members may be older
 		const arrival = {
-			peer: peer.id, from: this.#peer(a.from)?.id ?? "", via: a.via, hop: a.hop, reporter: reporter.id, ms: a.latency / 1e6,
+			peer: peer.id, from, via: a.via, hop: a.hop, reporter: reporter.id, ms: a.latency / 1e6,
 			arrivedMs: typeof a.arrived === "number" ? a.arrived / 1e6 : null,
 			wasMember: typeof a.newcomer === "boolean" ? !a.newcomer : null,
 		};

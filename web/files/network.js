@@ -2,7 +2,7 @@
 
 import { byId, keep, make, write } from "./dom.js";
 import { NONE, ago, byName, bytes, clock, count, duration, rough, seconds, short, things } from "./format.js";
-import { isAway, orderersOf } from "./model.js";
+import { isAway, orderersOf, roleOf } from "./model.js";
 
 /** A figure: its name, the number, its unit, and what else there is to say. */
 const figure = (name, number, unit, note, wide = false) => ({ name, number, unit, note, wide });
@@ -99,6 +99,7 @@ function peersFigure(members) {
 function ordererFigure({ status, members, nameOf }) {
 	const orderers = orderersOf(status), away = orderers.filter(o => !o.reachable).length;
 	const named = id => nameOf(id) ? [nameOf(id), `(${short(id)})`] : [short(id) || NONE, ""];
+	if (orderers.length > 1 && !status.leader && !roleOf(status, status.peer_id)) return figure("Leader", "unknown", "", "until the next block");
 	if (orderers.length > 1) return figure("Leader", ...named(status.leader ?? ""), away ? `${away} of ${orderers.length} unreachable` : `of ${orderers.length} orderers`);
 	const isSilent = members.some(m => m.peer_id === status.orderer && isAway(m));
 	return figure("Orderer", ...named(status.orderer), status.orderer === status.peer_id ? "this peer" : isSilent ? "is unreachable" : "makes the blocks");

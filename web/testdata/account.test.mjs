@@ -64,6 +64,11 @@ test("a page that is cut off knows that a sender has the block, and blames no ot
 	assert.equal(cells(model, now)[3], "missing", "it had long been silent when the block was made");
 });
 
+test("a sender is known before the page has it among the members", () => {
+	const model = network(2, arrival(1, "pull", 10, { from: peerID(2) }));
+	assert.equal(accountOf(model, 1).peers[1].sender, peerID(2));
+});
+
 test("shards count as push", () => {
 	assert.deepEqual(["own", "push", "shards", "pull", "catch-up", null].filter(isPush), ["push", "shards"]);
 });

@@ -13,6 +13,9 @@ const (
 	PeerCutOff    = "peer cut off"   // the attribute "peer" is the peer's ID; the other attributes describe the reason
 )
 
+// BeginningAtSnapshot says that the peer skips the blocks up to the attribute "height".
+const BeginningAtSnapshot = "beginning the chain at a snapshot"
+
 // The lines of the setting log_gossip. Their attribute "id" is a block's short ID. docs/log-messages.md lists the others.
 const (
 	BlockPushed      = "block pushed"

@@ -83,6 +83,8 @@ func arrivalOf(r slog.Record) (a Arrival) {
 			a.Bytes = int(value.Int64())
 		case "latency":
 			a.Latency = value.Duration()
+		case "newcomer":
+			a.Newcomer = value.Bool()
 		case "via":
 			a.Via, _ = value.Any().(arrival.Via)
 		}

@@ -23,7 +23,8 @@ type Arrival struct {
 	Height     uint64
 	Txs, Bytes int
 	Latency    time.Duration
-	Via        arrival.Via // a peer's own block has no latency, and counts for no way
+	Via        arrival.Via // a peer's own block counts for no way
+	Newcomer   bool
 	Peer       int
 }
 
@@ -75,8 +76,10 @@ func (s *Summarizer) Add(at time.Time, a Arrival) (show bool) {
 	if _, isCounted := s.before[a.Height]; !known && !isCounted {
 		sum.Blocks, sum.Txs, sum.Bytes = sum.Blocks+1, sum.Txs+a.Txs, sum.Bytes+a.Bytes
 	}
-	if a.Via != arrival.Own {
+	if arrival.IsDelivery(a.Via, a.Newcomer) {
 		s.latencies = append(s.latencies, a.Latency)
+	}
+	if a.Via != arrival.Own {
 		sum.Ways[a.Via].add(a.Peer)
 	}
 	return false

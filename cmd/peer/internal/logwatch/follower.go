@@ -18,8 +18,9 @@ const maxLine = 1 << 20
 type logFollower struct {
 	peer   int
 	path   string
-	offset int64     // of the first line that next has not returned
-	last   time.Time // of the last line that had a time
+	offset int64       // of the first line that next has not returned
+	last   time.Time   // of the last line that had a time
+	known  fs.FileInfo // the file to which offset refers; nil: not opened yet
 
 	file   *os.File // nil: there is nothing to read
 	reader bufio.Reader
@@ -41,9 +42,12 @@ func (l *logFollower) open() error {
 	if err != nil {
 		return err
 	}
-	if info.Size() < l.offset { // the log was truncated
+	isRotated := l.known != nil && !os.SameFile(l.known, info)
+	isTruncated := info.Size() < l.offset
+	if isRotated || isTruncated {
 		l.offset = 0
 	}
+	l.known = info
 	l.reader.Reset(io.NewSectionReader(f, l.offset, info.Size()-l.offset))
 	return nil
 }
@@ -64,6 +68,11 @@ func (l *logFollower) next(isLastRead bool) ([]byte, error) {
 	var line []byte
 	for len(line) < maxLine {
 		part, err := l.reader.ReadSlice('\n')
+		if len(line) == 0 { // a truncation can leave zeros in place of all earlier lines
+			text := bytes.TrimLeft(part, "\x00")
+			l.offset += int64(len(part) - len(text))
+			part = text
+		}
 		line = append(line, part...)
 		isRest := errors.Is(err, io.EOF) && isLastRead && len(line) > 0
 		if err == nil || isRest {

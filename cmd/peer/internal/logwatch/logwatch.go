@@ -5,6 +5,7 @@ package logwatch
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -52,7 +53,7 @@ func New(dir string, n *local.Network, cfg Config) (*Watcher, error) {
 	w.logs.use(n)
 	fmt.Fprintf(cfg.Out, "(times are %s)\n", time.Now().Format("UTC-07:00"))
 	if !w.fits(fullWidth) {
-		fmt.Fprintf(cfg.Out, "(in %d columns without IDs, sizes, transactions fetched, duplicates and shards)\n", cfg.Width)
+		fmt.Fprintf(cfg.Out, "(in %d columns without IDs, sizes, transactions fetched, waste and shards)\n", cfg.Width)
 	}
 	if cfg.FromStart {
 		return w, nil
@@ -93,7 +94,8 @@ func (w *Watcher) print(e *entry) error {
 		}
 	}
 	if f := e.Fact; f != nil && !w.cfg.All {
-		if !w.summarizer.Add(e.Time, blocklog.Arrival{Height: f.Height, Txs: f.Txs, Bytes: f.Bytes, Latency: f.Latency, Via: f.Via, Peer: e.peer}) {
+		a := blocklog.Arrival{Height: f.Height, Txs: f.Txs, Bytes: f.Bytes, Latency: f.Latency, Via: f.Via, Newcomer: f.Newcomer, Peer: e.peer}
+		if !w.summarizer.Add(e.Time, a) {
 			return nil
 		}
 	}
@@ -165,30 +167,34 @@ func (w *Watcher) fact(f *report.Fact) string {
 	if f.Txs == 1 {
 		txs = "tx "
 	}
-	delivery := w.cfg.Paint(bold, fmt.Sprintf("%-8s", f.Via))
-	millis := float64(f.Latency) / float64(time.Millisecond)
+	delivery := w.cfg.Paint(bold, fmt.Sprintf("%-8s", cmp.Or(f.Via.String(), "unknown")))
+	hasSender := f.Via != arrival.Own && f.Via != arrival.Unknown
+	took := fmt.Sprintf("%.1f ms", float64(f.Latency)/float64(time.Millisecond))
+	if f.Newcomer { // the block's age is no latency
+		took = "newcomer"
+	}
 	number, known := w.logs.numbers[f.From]
 	from := fmt.Sprint("peer ", number)
 	if !known {
 		from = f.From[max(0, len(f.From)-8):] // the end of the peer ID; the beginning is the same for all peers
 	}
 	if !w.fits(fullWidth) {
-		if f.Via != arrival.Own {
-			delivery += fmt.Sprintf(" from %-2s hop %-2d %7.1f ms", strings.TrimPrefix(from, "peer "), f.Hop, millis)
+		if hasSender {
+			delivery += fmt.Sprintf(" from %-2s hop %-2d %10s", strings.TrimPrefix(from, "peer "), f.Hop, took)
 		}
 		return strings.TrimRight(fmt.Sprintf("block %-5d %5d %s  %s", f.Height, f.Txs, txs, delivery), " ")
 	}
-	if f.Via == arrival.Own {
+	if !hasSender {
 		delivery += strings.Repeat(" ", 32) // the width of sender, hop and latency on other lines
 	} else {
-		delivery += fmt.Sprintf(" from %-7s hop %-2d %8.1f ms", from, f.Hop, millis)
+		delivery += fmt.Sprintf(" from %-7s hop %-2d %11s", from, f.Hop, took)
 	}
 	text := fmt.Sprintf("block %-5d %s  %5d %s %10s  %s", f.Height, f.ID.Short(), f.Txs, txs, report.Size(f.Bytes), delivery)
 	if f.Missing > 0 {
 		text += fmt.Sprintf("  %d fetched", f.Missing)
 	}
 	if f.Duplicates > 0 {
-		text += fmt.Sprintf("  %.2f duplicates", f.Duplicates)
+		text += fmt.Sprintf("  %.2f waste", f.Duplicates)
 	}
 	if f.ShardsIn > 0 && w.fits(fullWidthWithShards) {
 		text += "  " + ShardsText(f.ShardsIn, f.ShardsFrom, f.ShardsVain)

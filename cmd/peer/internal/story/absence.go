@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"grapevine/cmd/peer/internal/account"
 	"grapevine/internal/text/actionlog"
 )
 
@@ -15,13 +16,13 @@ type Absence struct {
 
 // absence returns the absence of a peer at the block's creation, or nil. The witness is a peer on the block's side of
 // any partition.
-func (s *Story) absence(actions []actionlog.Action, peer, witness int) *Absence {
-	state := presence{peer: peer, witness: witness}
-	isAddition := func(a actionlog.Action) bool { return a.Kind == actionlog.Add && slices.Contains(a.Peers, peer) }
-	if slices.ContainsFunc(actions, isAddition) {
-		state.process = "not a member"
+func (s *Story) absence(peer int, part account.Part, witness int) *Absence {
+	if !part.WasMember {
+		return &Absence{Why: "not a member", Until: new(s.since(s.run.Logs[peer].Joined))}
 	}
 
+	actions := s.run.Actions
+	state := presence{peer: peer, witness: witness}
 	for len(actions) > 0 && actions[0].Time.Before(s.Made) {
 		state.apply(actions[0])
 		actions = actions[1:]

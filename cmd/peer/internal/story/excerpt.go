@@ -1,22 +1,17 @@
 package story
 
 import (
-	"errors"
-	"io/fs"
-	"os"
 	"time"
 
 	"grapevine/internal/text/logline"
-	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
 
-// excerpt is what one peer's log says about a height.
+// excerpt is what one peer's log says about the gossip at a height.
 type excerpt struct {
 	height     uint64
-	accepted   *report.Fact // the first acceptance; nil: none
-	hasGossip  bool         // the peer ran with log_gossip then
-	lastHeight uint64       // of all accepted blocks
+	isAccepted bool       // in the lines so far
+	settings   []settings // in the order of time
 
 	// These are by the short ID of the block, since orderers may propose several at one height.
 	pushes     map[string][]blockLine
@@ -43,58 +38,66 @@ type pullLine struct {
 	Known      []uint64
 }
 
-func readExcerpt(p local.Peer, height uint64) (*excerpt, error) {
-	e := &excerpt{
+// settings are those of a peer's gossip from a time on, as the lines of a start and of a change give them.
+type settings struct {
+	Time      time.Time
+	Mode      string // empty: unknown
+	LogGossip bool   `json:"log_gossip"`
+}
+
+func newExcerpt(height uint64) *excerpt {
+	return &excerpt{
 		height:     height,
 		pushes:     map[string][]blockLine{},
 		duplicates: map[string][]string{},
 		pulls:      map[string]pullLine{},
 		lastPulls:  map[string]pullLine{},
 	}
-
-	f, err := os.Open(p.Log())
-	if errors.Is(err, fs.ErrNotExist) {
-		return e, nil // the peer was never started
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-
-	_, err = report.ReadLines(p.Index, f, e.add)
-	return e, err
 }
 
 // add reads the next line of the log. It skips a line whose attributes have unexpected types.
 func (e *excerpt) add(line report.Line) {
-	isAwaited := e.accepted == nil
 	switch line.Msg {
-	case logline.NodeStarted:
-		var start struct {
-			LogGossip bool `json:"log_gossip"`
-		}
-		if isAwaited && line.Decode(&start) == nil {
-			e.hasGossip = start.LogGossip
+	case logline.NodeStarted, logline.GossipChanged:
+		var s settings
+		if line.Decode(&s) == nil {
+			e.settings = append(e.settings, s)
 		}
 
 	case logline.BlockAccepted:
-		e.lastHeight = max(e.lastHeight, line.Fact.Height)
-		if isAwaited && line.Fact.Height == e.height {
-			e.accepted = line.Fact
-		}
+		e.isAccepted = e.isAccepted || line.Fact.Height == e.height
 
 	case logline.PullSent:
+		e.noteGossipLine()
 		var pull pullLine
-		if isAwaited && line.Decode(&pull) == nil {
+		if !e.isAccepted && line.Decode(&pull) == nil {
 			e.lastPulls[pull.To] = pull
 		}
 
 	case logline.BlockPushed, logline.DuplicatePush, logline.PullAnswered:
+		e.noteGossipLine()
 		var b blockLine
 		if line.Decode(&b) == nil && b.Height == e.height {
 			e.addAboutBlock(line.Msg, b)
 		}
 	}
+}
+
+// noteGossipLine concludes that a log whose start is gone begins with log_gossip.
+func (e *excerpt) noteGossipLine() {
+	if len(e.settings) == 0 {
+		e.settings = []settings{{LogGossip: true}}
+	}
+}
+
+// settingsAt returns the settings in force at a time, or false if they are unknown.
+func (e *excerpt) settingsAt(t time.Time) (s settings, isKnown bool) {
+	for _, next := range e.settings {
+		if !next.Time.After(t) {
+			s, isKnown = next, true
+		}
+	}
+	return s, isKnown
 }
 
 func (e *excerpt) addAboutBlock(message string, b blockLine) {
@@ -105,7 +108,7 @@ func (e *excerpt) addAboutBlock(message string, b blockLine) {
 		e.duplicates[b.ID] = append(e.duplicates[b.ID], b.From)
 	case logline.PullAnswered:
 		pull, isLogged := e.lastPulls[b.From]
-		if isLogged && !b.Duplicate && e.accepted == nil {
+		if isLogged && !b.Duplicate && !e.isAccepted {
 			e.pulls[b.ID] = pull
 		}
 	}

@@ -1,4 +1,4 @@
-// Package story tells how one block spread in a testnet, from the peers' logs and the record of the testnet's actions.
+// Package story tells how one block spread in a testnet, from its account, the lines of log_gossip and the testnet's actions.
 //
 // This package is for contributors.
 package story
@@ -10,8 +10,9 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/cmd/peer/internal/account"
 	"grapevine/dissemination/arrival"
-	"grapevine/internal/text/actionlog"
+	"grapevine/dissemination/fresh"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
@@ -23,26 +24,32 @@ type Story struct {
 	Txs      int       `json:"txs"`
 	Made     time.Time `json:"made"`
 	Producer *int      `json:"producer,omitempty"` // nil: unknown
+	Push     *bool     `json:"push,omitempty"`     // the producer's mode had push; nil: unknown
 	// GossipLogged means that all peers with the block have logged their pushes and pulls.
 	GossipLogged bool   `json:"gossip_logged"`
 	Peers        []Peer `json:"peers"`
 
-	numbers map[string]int // by peer ID
+	run             *account.Run
+	wasLogGossipOff bool // at some peer with the block
 }
 
 // Peer is one peer's part in a story.
 type Peer struct {
-	Peer           int         `json:"peer"`
-	Via            arrival.Via `json:"via,omitempty"`         // unknown: its log lacks the block
-	From           *int        `json:"from,omitempty"`        // nil: nobody, or no peer of the testnet
-	Accepted       *Millis     `json:"accepted_ms,omitempty"` // nil: its log lacks the block
-	Missed         bool        `json:"missed"`                // push has not brought it the block
-	Pushed         *Millis     `json:"pushed_ms,omitempty"`   // when it first pushed the block
-	PushedTo       []int       `json:"pushed_to,omitempty"`
-	DuplicatesFrom []int       `json:"duplicates_from,omitempty"`
-	Pull           *Pull       `json:"pull,omitempty"` // the one that brought the block
-	Away           *Absence    `json:"away,omitempty"`
-	Fork           block.ID    `json:"fork,omitzero"` // the other block that it has accepted at this height
+	Peer           int           `json:"peer"`
+	Member         bool          `json:"member"`  // when the block was made
+	Reached        bool          `json:"reached"` // it is known to have the block
+	Via            arrival.Via   `json:"via,omitempty"`
+	Unknown        account.Cause `json:"unknown,omitempty"`     // why its log does not tell the way
+	From           *int          `json:"from,omitempty"`        // nil: nobody, or no peer of the testnet
+	Arrived        *Millis       `json:"arrived_ms,omitempty"`  // when it had the whole block; nil: unknown
+	Accepted       *Millis       `json:"accepted_ms,omitempty"` // when the block was final; nil: its log lacks the block
+	Missed         bool          `json:"missed"`                // push should have brought it the block, and is known not to have
+	Pushed         *Millis       `json:"pushed_ms,omitempty"`   // when it first pushed the block
+	PushedTo       []int         `json:"pushed_to,omitempty"`
+	DuplicatesFrom []int         `json:"duplicates_from,omitempty"`
+	Pull           *Pull         `json:"pull,omitempty"` // the one that brought the block
+	Away           *Absence      `json:"away,omitempty"`
+	Fork           block.ID      `json:"fork,omitzero"` // the other block that it has accepted at this height
 }
 
 // Pull is a pull with its digest.
@@ -56,149 +63,147 @@ type Pull struct {
 // Millis is the time since the block was made, in milliseconds.
 type Millis float64
 
-func (s *Story) since(t time.Time) Millis { return Millis(t.Sub(s.Made).Microseconds()) / 1000 }
+func inMillis(d time.Duration) Millis { return Millis(d.Microseconds()) / 1000 }
+
+func (s *Story) since(t time.Time) Millis { return inMillis(t.Sub(s.Made)) }
 
 // ErrNotLogged means that no peer has logged the acceptance of a block.
 var ErrNotLogged = errors.New("no log has block")
 
 // Read returns the story of the block at a height, in the testnet in dir.
 func Read(dir string, peers []local.Peer, height uint64) (*Story, error) {
-	actions, err := actionlog.Read(dir)
+	gossip := make([]*excerpt, len(peers))
+	for i := range gossip {
+		gossip[i] = newExcerpt(height)
+	}
+	run, err := account.ReadTestnet(dir, peers, func(peer int, line report.Line) { gossip[peer].add(line) })
 	if err != nil {
 		return nil, err
 	}
-	logs := make([]*excerpt, len(peers))
-	numbers := map[string]int{}
-	for i, p := range peers {
-		numbers[p.ID] = i
-		logs[i], err = readExcerpt(p, height)
-		if err != nil {
-			return nil, err
-		}
-	}
 
-	first := firstAcceptance(logs)
-	if first == nil {
-		return nil, notLogged(logs, height)
+	blocks := run.At(height)
+	if len(blocks) == 0 {
+		return nil, notLogged(run, height)
 	}
-	s := &Story{Height: height, ID: first.ID, Txs: first.Txs, Made: madeAt(logs, first), GossipLogged: true, numbers: numbers}
-	s.Producer = s.producer(logs)
+	b := blocks[0]
+	s := &Story{Height: height, ID: b.ID, Txs: b.Txs, Made: b.Made, Producer: b.Producer, GossipLogged: true, run: run}
+	s.Push = wasPushOn(b, gossip)
 
-	for i, log := range logs {
-		p := s.partOf(i, log)
-		p.Away = s.absence(actions, i, first.Peer)
+	for peer, e := range gossip {
+		part := run.Part(b, peer)
+		p := s.partOf(peer, part)
+		s.addGossip(&p, e)
+		p.Missed = s.isMissed(p, part)
+		p.Away = s.absence(peer, part, b.Facts[0].Peer)
 		s.Peers = append(s.Peers, p)
-
-		if p.Accepted != nil && !log.hasGossip {
-			s.GossipLogged = false
-		}
+		s.noteCoverage(p, part, e)
 	}
 	return s, nil
 }
 
-// firstAcceptance returns the earliest acceptance in the logs, or nil.
-func firstAcceptance(logs []*excerpt) (first *report.Fact) {
-	for _, log := range logs {
-		if log.accepted == nil {
-			continue
-		}
-		if first == nil || log.accepted.Time.Before(first.Time) {
-			first = log.accepted
-		}
-	}
-	return first
-}
-
-// madeAt returns when a block was made. A line is written some time after its latency was measured, so the earliest
-// result is the best.
-func madeAt(logs []*excerpt, first *report.Fact) time.Time {
-	var times []time.Time
-	for _, log := range logs {
-		f := log.accepted
-		if f != nil && f.ID == first.ID {
-			times = append(times, f.Time.Add(-f.Latency))
-		}
-	}
-	return slices.MinFunc(times, time.Time.Compare)
-}
-
 // notLogged explains why no log has a height.
-func notLogged(logs []*excerpt, height uint64) error {
-	var last uint64
-	for _, log := range logs {
-		last = max(last, log.lastHeight)
+func notLogged(run *account.Run, height uint64) error {
+	if cause := run.WhyUnlogged(height); cause != "" {
+		return fmt.Errorf("%w %d: %s", ErrNotLogged, height, cause)
 	}
-
-	const omission = "a peer omits blocks if log_level is above info, or if log_blocks is summary"
-	switch {
-	case last == 0:
-		return fmt.Errorf("%w %d, or any other: submit a transaction first; %s", ErrNotLogged, height, omission)
-	case last < height:
-		return fmt.Errorf("%w %d: the logs end at block %d", ErrNotLogged, height, last)
+	if run.Height() == 0 {
+		return fmt.Errorf("%w %d, or any other: submit a transaction first; a peer logs no block if log_level is above info", ErrNotLogged, height)
 	}
-	return fmt.Errorf("%w %d: %s", ErrNotLogged, height, omission)
+	return fmt.Errorf("%w %d: the logs end at block %d", ErrNotLogged, height, run.Height())
 }
 
-// producer returns the peer that has made the block. If that was killed before it accepted the block, the first hop names it.
-func (s *Story) producer(logs []*excerpt) (number *int) {
-	for i, log := range logs {
-		f := log.accepted
-		switch {
-		case f == nil || f.ID != s.ID:
-		case f.Via == arrival.Own:
-			return &i
-		case f.Via != arrival.CatchUp && f.Hop == 0:
-			number = s.numberOf(f.From)
+// wasPushOn reports whether a block was pushed at all, or nil if that is unknown. The producer's mode decides it.
+func wasPushOn(b *account.Block, gossip []*excerpt) *bool {
+	for _, f := range b.Facts {
+		if isPush(f.Via) {
+			return new(true)
 		}
 	}
-	return number
+
+	var isOn *bool
+	for peer, e := range gossip {
+		s, _ := e.settingsAt(b.Made)
+		if s.Mode != "" && (isOn == nil || b.IsBy(peer)) {
+			isOn = new(s.Mode != fresh.PullOnly.String())
+		}
+	}
+	return isOn
 }
 
-// partOf returns what a peer's log says about the block. Lines about other proposals at its height do not count.
-func (s *Story) partOf(peer int, log *excerpt) Peer {
-	p := Peer{Peer: peer}
-	f := log.accepted
-	switch {
-	case f == nil:
-	case f.ID != s.ID:
-		p.Fork = f.ID
-	default:
-		p.Via = f.Via
-		p.From = s.numberOf(f.From)
-		p.Accepted = new(s.since(f.Time))
-	}
-	isProducer := s.Producer != nil && *s.Producer == peer
-	p.Missed = !isProducer && !slices.Contains([]arrival.Via{arrival.Own, arrival.Push, arrival.Shards}, p.Via)
+// isPush reports whether push has brought a block. Shards follow a pushed announcement.
+func isPush(via arrival.Via) bool { return via == arrival.Push || via == arrival.Shards }
 
-	id := s.ID.Short()
-	for _, push := range log.pushes[id] {
-		if p.Pushed == nil {
-			p.Pushed = new(s.since(push.Time))
-		}
-		p.PushedTo = s.withNumbers(p.PushedTo, push.To)
+// partOf returns a peer's part, as far as the account has it.
+func (s *Story) partOf(peer int, part account.Part) Peer {
+	p := Peer{Peer: peer, Member: part.WasMember, Reached: part.Has, Unknown: part.Unknown, From: part.Sender, Fork: part.Fork}
+	if s.isBy(peer) {
+		p.Via = arrival.Own
 	}
-	p.DuplicatesFrom = s.withNumbers(nil, log.duplicates[id])
 
-	pull, isLogged := log.pulls[id]
-	if isLogged && p.Via == arrival.Pull {
-		p.Pull = &Pull{Sent: s.since(pull.Time), Reason: pull.Reason, Tip: pull.Tip, Known: pull.Known}
+	f := part.Fact
+	if f == nil {
+		return p
+	}
+	p.Via = f.Via
+	p.Accepted = new(inMillis(f.Latency))
+	if f.Arrived != nil {
+		p.Arrived = new(inMillis(*f.Arrived))
 	}
 	return p
 }
 
-// numberOf returns the number of a peer, or nil if it is not of the testnet.
-func (s *Story) numberOf(id string) *int {
-	number, isKnown := s.numbers[id]
-	if !isKnown {
-		return nil
+func (s *Story) isBy(peer int) bool { return s.Producer != nil && *s.Producer == peer }
+
+// addGossip adds what the lines of log_gossip say. Lines about other proposals at the block's height do not count.
+func (s *Story) addGossip(p *Peer, e *excerpt) {
+	id := s.ID.Short()
+	for _, push := range e.pushes[id] {
+		if p.Pushed == nil {
+			p.Pushed = new(max(s.since(push.Time), 0)) // Made is a little late, since it follows from later lines
+		}
+		p.PushedTo = s.withNumbers(p.PushedTo, push.To)
 	}
-	return &number
+	p.DuplicatesFrom = s.withNumbers(nil, e.duplicates[id])
+
+	pull, isLogged := e.pulls[id]
+	if isLogged && p.Via == arrival.Pull {
+		p.Pull = &Pull{Sent: s.since(pull.Time), Reason: pull.Reason, Tip: pull.Tip, Known: pull.Known}
+	}
+}
+
+// isMissed reports whether push is known to have failed at a peer.
+func (s *Story) isMissed(p Peer, part account.Part) bool {
+	isExpected := s.Push != nil && *s.Push && part.WasMember && !s.isBy(p.Peer)
+	switch {
+	case !isExpected || part.Unknown != "":
+		return false
+	case part.Fact == nil:
+		return !part.Has && p.Pushed == nil // a peer that has passed the block on may only wait for the rest of it
+	}
+	return !isPush(p.Via)
+}
+
+// noteCoverage records whether a peer's log has all pushes that the peer may have made.
+func (s *Story) noteCoverage(p Peer, part account.Part, e *excerpt) {
+	mayHavePushed := part.WasMember && (part.Has || part.Unknown != "")
+	if !mayHavePushed {
+		return
+	}
+
+	at := s.Made
+	if part.Fact != nil {
+		at = part.Fact.Time
+	}
+	settings, isKnown := e.settingsAt(at)
+	beginsInTime := !s.run.Logs[p.Peer].Began.After(s.Made)
+	s.GossipLogged = s.GossipLogged && settings.LogGossip && beginsInTime
+	s.wasLogGossipOff = s.wasLogGossipOff || isKnown && !settings.LogGossip
 }
 
 // withNumbers adds peers of the testnet to a sorted set.
 func (s *Story) withNumbers(set []int, ids []string) []int {
 	for _, id := range ids {
-		if number := s.numberOf(id); number != nil {
+		if number := s.run.NumberOf(id); number != nil {
 			set = append(set, *number)
 		}
 	}

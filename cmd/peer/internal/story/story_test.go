@@ -60,7 +60,7 @@ func wantStory(t *testing.T, logs []string, actions []actionlog.Action, want str
 }
 
 func TestStoryNamesThePullThatRepairedAMiss(t *testing.T) {
-	start := line(-900, "node started", `"log_gossip":true`)
+	start := line(-900, "node started", `"height":4,"log_gossip":true`)
 	wantStory(t, []string{
 		start + line(-500, "block pushed", `"height":5,"id":"0f000000","to":["p3"]`) + // a proposal that has lost
 			line(1, "block pushed", ours+`"to":["p2","p1"]`) +
@@ -75,25 +75,25 @@ func TestStoryNamesThePullThatRepairedAMiss(t *testing.T) {
 		start,
 		start + accepted(70, "catch-up", "p2", 0),
 	}, nil, `5 of 6 peers
-PEER          VIA       ACCEPTED  PUSHED  TO     DUPLICATES FROM
-peer 0        own       2 ms      1 ms    1 2
-├─ peer 1     push      51 ms     50 ms   2 4 5
+PEER          VIA       FINAL   PUSHED  TO     DUPLICATES FROM
+peer 0        own       0 ms    1 ms    1 2
+├─ peer 1     push      51 ms   50 ms   2 4 5
 │  └─ peer 3  pull      420 ms
-└─ peer 2     push      55 ms                    1
+└─ peer 2     push      55 ms                  1
    └─ peer 5  catch-up  70 ms
 Push missed peer 3: nobody chose it. Its pull for a gap at 300 ms (tip 4, known 6 7) brought the block.
-Push missed peer 4, although peer 1 chose it. Its log lacks the block.
+Push missed peer 4, although peer 1 chose it. It has not accepted the block.
 Peer 5 was chosen by peer 1. Catch-up came first.`)
 }
 
 func TestStoryExplainsAbsencesWithoutTheGossipLog(t *testing.T) {
 	wantStory(t, []string{
-		accepted(2, "own", "", 0),
+		line(-900, "node started", `"height":4,"log_gossip":false`) + accepted(2, "own", "", 0),
 		accepted(21_000, "catch-up", "p0", 0),
-		"",
+		line(-900, "node started", `"height":4`),
 		accepted(3100, "push", "p0", 0),
 		accepted(500, "pull", "p0", 0),
-		"",
+		line(30_000, "node started", `"height":0`),
 	}, []actionlog.Action{
 		{Time: at(-90), Kind: actionlog.Cut, Peers: []int{1}, Sides: [][]int{{0, 2, 3, 4}, {1}}},
 		{Time: at(-80), Kind: actionlog.Kill, Peers: []int{2, 4}},
@@ -103,17 +103,17 @@ func TestStoryExplainsAbsencesWithoutTheGossipLog(t *testing.T) {
 		{Time: at(20_000), Kind: actionlog.Heal, Peers: []int{1}, Sides: [][]int{{0, 1, 2, 3, 4}}},
 		{Time: at(30_000), Kind: actionlog.Add, Peers: []int{5}},
 	}, `4 of 6 peers
-PEER       VIA       ACCEPTED
+PEER       VIA       FINAL
 peer 0     own       2 ms
 ├─ peer 4  pull      500 ms
 ├─ peer 3  push      3100 ms
 └─ peer 1  catch-up  21.0 s
 Push missed peer 1: it was cut off until 20.0 s. Catch-up brought the block.
-Push missed peer 2: it was down. Its log lacks the block.
+Push missed peer 2: it was down. It has not accepted the block.
 Peer 3 was paused until 3000 ms, and got the push late.
 Push missed peer 4. A pull brought the block.
-Push missed peer 5: it was not a member until 30.0 s. Its log lacks the block.
-`+withoutGossip)
+Peer 5 was not a member until 30.0 s. It has not accepted the block.
+`+gossipHint)
 }
 
 // Peers 0 and 2 were killed between their push and their acceptance.
@@ -125,12 +125,59 @@ func TestStoryShowsCyclesAndForks(t *testing.T) {
 		accepted(100, "push", "p2", 1),
 		strings.Replace(accepted(60, "push", "p0", 0), "ab00", "cd00", 1),
 	}, nil, `4 of 5 peers
-PEER       VIA              ACCEPTED
+PEER       VIA              FINAL
 peer 0     catch-up from 1  900 ms
 └─ peer 1  push             50 ms
 peer 2     catch-up from 3  800 ms
 └─ peer 3  push             100 ms
 Push missed peer 2. Catch-up brought the block.
-Push missed peer 4. It has accepted ANOTHER block, cd000000: see peer testnet report.
-`+withoutGossip)
+Push missed peer 4. It has accepted ANOTHER block, cd000000: see peer testnet report.`)
+}
+
+func TestStorySaysOnceThatPushIsOff(t *testing.T) {
+	start := line(-900, "node started", `"height":4,"mode":"push"`) + line(-500, "gossip changed", `"mode":"pull"`)
+	wantStory(t, []string{
+		start + accepted(2, "own", "", 0),
+		start + accepted(300, "pull", "p0", 0),
+		start + accepted(400, "pull", "p0", 0),
+	}, nil, `3 of 3 peers
+PEER       VIA   FINAL
+peer 0     own   2 ms
+├─ peer 1  pull  300 ms
+└─ peer 2  pull  400 ms
+Push is off: the mode is pull.`)
+}
+
+func TestStoryBlamesNobodyForATruncatedLog(t *testing.T) {
+	start := line(-900, "node started", `"height":4,"mode":"push","log_gossip":true`)
+	wantStory(t, []string{
+		start + line(1, "block pushed", ours+`"to":["p1","p2"]`) + accepted(2, "own", "", 0),
+		"",
+		line(9000, "node started", `"height":7`),
+		start + accepted(400, "pull", "p0", 0), // peer 1 or 2 may have chosen it
+	}, nil, `at least 3 of 4 peers
+PEER       VIA   FINAL   PUSHED  TO   DUPLICATES FROM
+peer 0     own   2 ms    1 ms    1 2
+└─ peer 3  pull  400 ms
+The way to peer 1 is unknown: its log mentions no height: it was truncated, or log_level is above info.
+The way to peer 2 is unknown: its log begins later: it was truncated, or an older file is gone.
+Push missed peer 3. A pull brought the block.`)
+}
+
+func TestStoryShowsBothTimesAndTheProducerOfTheHeader(t *testing.T) {
+	sealed := func(arrivedMs int, line string) string {
+		return strings.Replace(line, "}", fmt.Sprintf(`,"producer":"p1","arrived":%d}`, int64(arrivedMs)*1e6), 1)
+	}
+	wantStory(t, []string{
+		sealed(104, accepted(238, "push", "p2", 1)),
+		sealed(1, accepted(243, "own", "", 0)),
+		sealed(52, accepted(240, "push", "p1", 0)),
+		accepted(239, "own", "", 0), // an older release
+	}, nil, `4 of 4 peers
+PEER          VIA      ARRIVED  FINAL
+peer 1        own      1 ms     243 ms
+└─ peer 2     push     52 ms    240 ms
+   └─ peer 0  push     104 ms   238 ms
+peer 3        unknown           239 ms
+The way to peer 3 is unknown: its orderer spread the block again, and its log does not say how it had got it.`)
 }

@@ -1,6 +1,7 @@
 package story
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math"
@@ -13,19 +14,29 @@ import (
 	"grapevine/testnet/report"
 )
 
-const withoutGossip = `Without log_gossip, the logs do not say whom peers chose, which duplicates came, or why peers pulled.
-To see that for later blocks, restart the testnet: down, and then up --log-gossip.`
+const (
+	pushIsOff  = "Push is off: the mode is pull."
+	gossipHint = "To see whom push chooses: peer testnet set --log-gossip"
+)
 
-// Write writes the story for people: a heading, the tree, and a line for each peer that was missed or away.
+// Write writes the story for people: a heading, the tree, and a line for each peer that was missed or away, or whose way is unknown.
 func (s *Story) Write(w io.Writer) error {
 	lines := append([]string{s.heading()}, s.table()...)
+	if s.Producer == nil {
+		lines = append(lines, "The logs do not tell which orderer made the block.")
+	}
+	if s.Push != nil && !*s.Push {
+		lines = append(lines, pushIsOff)
+	}
 	for _, p := range s.Peers {
-		if p.Missed || p.Away != nil {
-			lines = append(lines, s.note(p))
+		if note := s.note(p); note != "" {
+			lines = append(lines, note)
 		}
 	}
-	if !s.GossipLogged {
-		lines = append(lines, withoutGossip)
+
+	isUnexplained := func(p Peer) bool { return p.Missed && p.Away == nil }
+	if s.wasLogGossipOff && slices.ContainsFunc(s.Peers, isUnexplained) {
+		lines = append(lines, gossipHint)
 	}
 
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
@@ -33,33 +44,44 @@ func (s *Story) Write(w io.Writer) error {
 }
 
 func (s *Story) heading() string {
-	reached := 0
+	reached, bound := 0, ""
 	for _, p := range s.Peers {
-		if p.Accepted != nil {
+		if p.Reached {
 			reached++
+		} else if p.Unknown != "" {
+			bound = "at least "
 		}
 	}
-	return fmt.Sprintf("block %d (%s) with %s, made at %s, has reached %d of %s", s.Height, s.ID.Short(),
-		report.Count(s.Txs, "transaction"), s.Made.Local().Format("15:04:05.000"), reached, report.Count(len(s.Peers), "peer"))
+	return fmt.Sprintf("block %d (%s) with %s, made at %s, has reached %s%d of %s", s.Height, s.ID.Short(),
+		report.Count(s.Txs, "transaction"), s.Made.Local().Format("15:04:05.000"), bound, reached, report.Count(len(s.Peers), "peer"))
 }
 
 // table returns the lines of the tree.
 func (s *Story) table() (lines []string) {
+	timesDiffer := slices.ContainsFunc(s.Peers, func(p Peer) bool { return p.Arrived != nil && p.Arrived.text() != p.Accepted.text() })
+	hasGossip := slices.ContainsFunc(s.Peers, func(p Peer) bool { return p.Pushed != nil || p.DuplicatesFrom != nil })
+
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	head := "PEER\tVIA\tACCEPTED"
-	if slices.ContainsFunc(s.Peers, func(p Peer) bool { return p.Pushed != nil || p.DuplicatesFrom != nil }) {
-		head += "\tPUSHED\tTO\tDUPLICATES FROM"
+	writeRow := func(peer, via, arrived, final string, gossip ...string) {
+		cells := []string{peer, via}
+		if timesDiffer {
+			cells = append(cells, arrived)
+		}
+		cells = append(cells, final)
+		if hasGossip {
+			cells = append(cells, gossip...)
+		}
+		fmt.Fprintln(table, strings.Join(cells, "\t"))
 	}
-	fmt.Fprintln(table, head)
 
+	writeRow("PEER", "VIA", "ARRIVED", "FINAL", "PUSHED", "TO", "DUPLICATES FROM")
 	for _, r := range s.tree() {
-		via := r.Via.String()
+		via := cmp.Or(r.Via.String(), "unknown")
 		if r.branch == "" && r.From != nil { // the tree does not show the sender of a root
 			via += fmt.Sprint(" from ", *r.From)
 		}
-		fmt.Fprintf(table, "%speer %d\t%s\t%s\t%s\t%s\t%s\n",
-			r.branch, r.Peer.Peer, via, r.Accepted.text(), r.Pushed.text(), list(r.PushedTo), list(r.DuplicatesFrom))
+		writeRow(fmt.Sprint(r.branch, "peer ", r.Peer.Peer), via, r.Arrived.text(), r.Accepted.text(), r.Pushed.text(), list(r.PushedTo), list(r.DuplicatesFrom))
 	}
 	table.Flush()
 
@@ -69,8 +91,29 @@ func (s *Story) table() (lines []string) {
 	return lines
 }
 
-// note says why a peer has not got the block in the usual way, and what has brought it.
+// note says what is unusual about a peer's part, or returns "".
 func (s *Story) note(p Peer) string {
+	switch {
+	case p.Missed:
+		return s.missNote(p)
+	case p.Unknown != "" && s.isBy(p.Peer):
+		return fmt.Sprintf("The times of peer %d are unknown: %s.", p.Peer, p.Unknown.Explanation())
+	case p.Unknown != "":
+		return fmt.Sprintf("The way to peer %d is unknown: %s.", p.Peer, p.Unknown.Explanation())
+	case p.Away != nil && isPush(p.Via):
+		return fmt.Sprintf("Peer %d was %s, and got the push late.", p.Peer, p.Away.text())
+	case s.isBy(p.Peer) && p.Fork.IsZero():
+		return ""
+	case p.Away != nil:
+		return fmt.Sprintf("Peer %d was %s. %s.", p.Peer, p.Away.text(), p.outcome())
+	case p.Accepted == nil || p.Pull != nil:
+		return fmt.Sprintf("Peer %d: %s.", p.Peer, p.outcome())
+	}
+	return ""
+}
+
+// missNote says why push has missed a peer, and what has brought it the block.
+func (s *Story) missNote(p Peer) string {
 	var pushers []int
 	for _, q := range s.Peers {
 		if slices.Contains(q.PushedTo, p.Peer) {
@@ -80,8 +123,6 @@ func (s *Story) note(p Peer) string {
 
 	cause := ""
 	switch {
-	case !p.Missed:
-		return fmt.Sprintf("Peer %d was %s, and got the push late.", p.Peer, p.Away.text())
 	case p.Away != nil:
 		cause = ": it was " + p.Away.text()
 	case len(pushers) > 0 && p.Accepted != nil:
@@ -91,15 +132,18 @@ func (s *Story) note(p Peer) string {
 	case s.GossipLogged:
 		cause = ": nobody chose it"
 	}
+	return fmt.Sprintf("Push missed peer %d%s. %s.", p.Peer, cause, p.outcome())
+}
 
-	outcome := "Its log lacks the block"
+// outcome is a sentence about a peer to which push has not brought the block.
+func (p Peer) outcome() string {
 	switch {
 	case p.Accepted != nil:
-		outcome = p.repair() + " brought the block"
+		return p.repair() + " brought the block"
 	case !p.Fork.IsZero():
-		outcome = fmt.Sprintf("It has accepted ANOTHER block, %s: see peer testnet report", p.Fork.Short())
+		return fmt.Sprintf("It has accepted ANOTHER block, %s: see peer testnet report", p.Fork.Short())
 	}
-	return fmt.Sprintf("Push missed peer %d%s. %s.", p.Peer, cause, outcome)
+	return "It has not accepted the block"
 }
 
 // repair names what has brought the block to a missed peer, as the subject of a sentence.

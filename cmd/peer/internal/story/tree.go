@@ -14,7 +14,9 @@ type row struct {
 // tree returns the peers that have got the block or passed it on, each below its sender.
 func (s *Story) tree() (rows []row) {
 	arrived := slices.DeleteFunc(slices.Clone(s.Peers), func(p Peer) bool { return p.Accepted == nil })
-	slices.SortStableFunc(arrived, func(a, b Peer) int { return cmp.Compare(*a.Accepted, *b.Accepted) })
+	slices.SortStableFunc(arrived, func(a, b Peer) int {
+		return cmp.Compare(*cmp.Or(a.Arrived, a.Accepted), *cmp.Or(b.Arrived, b.Accepted))
+	})
 
 	isShown := map[int]bool{}
 	var add func(p Peer, branch, indent string)

@@ -32,3 +32,20 @@ func TestStoryFindsABlockByHeightOrID(t *testing.T) {
 	n.do(t, "story", "0").Want(t, cli.ExitUsage, "a height from 1")
 	n.do(t, "story", tx).Want(t, cli.ExitUnreachable, "peer testnet up")
 }
+
+func TestStoryOfAnUnknownTransactionMentionsPruning(t *testing.T) {
+	testkit.Slow(t)
+	n := newTestnet(t, 1, "--keep", "1", "--block-max-txs", "1")
+	n.do(t, "submit", n.lines(t, 2), "--wait").Want(t, cli.ExitOK)
+	if r := n.do(t, "story", "abcdef12").Want(t, cli.ExitNotFound); strings.Contains(r.Err, "pruned") {
+		t.Errorf("nothing is pruned, and story says: %s", r.Err)
+	}
+
+	n.prints(t, "down") // a start begins a new file, so that the first one can be deleted
+	n.prints(t, "up --timeout "+hang.String())
+	n.do(t, "submit", n.lines(t, 2), "--wait").Want(t, cli.ExitOK)
+	peer(t, "ledger", "prune", "1", "--api", testkit.Must(local.Open(n.dir)).Peers[0].API).Want(t, cli.ExitOK)
+	for _, id := range []string{"abcdef12", strings.Repeat("ab", 32)} {
+		n.do(t, "story", id).Want(t, cli.ExitNotFound, "pruned", "height")
+	}
+}

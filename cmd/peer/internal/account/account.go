@@ -135,7 +135,8 @@ func (r *Run) correct(b *Block) {
 // producerOf returns the number and the ID of a block's producer, as far as they are known.
 func (r *Run) producerOf(b *Block) (number *int, id string) {
 	for _, f := range b.Facts {
-		if f.Producer != "" && f.Via == arrival.Own { // even if its log lacks its ID
+		isUnnamedProducer := f.Producer != "" && f.Via == arrival.Own && r.Logs[f.Peer].ID == ""
+		if isUnnamedProducer {
 			return &f.Peer, f.Producer
 		}
 		id = cmp.Or(id, f.Producer)

@@ -8,7 +8,7 @@ conda_tools=(python=3.11 ruff=0.16.9 mypy=2.3.0 cryptography=50.0.2)
 npm_tools=(eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2)
 
 untyped=(':!block/testdata/vectors.py' ':!proof/testdata/verify.py')
-tests=(':!*.test.js' ':!*.test.mjs' ':!*/test_*.py')
+tests=(':!*.test.js' ':!cmd/peer/testdata/pages.mjs' ':!*.test.mjs' ':!*/test_*.py')
 
 # These files of the web page have no complete types, so only eslint checks them. Any other file is type-checked.
 untyped_modules='^web/(browser/testdata/grid|testdata/(arrivals|modules)|files/(application|block|blocks|cells|compare|dom|format|grid|gridcanvas|gridframe'

@@ -163,3 +163,19 @@ func (p *page) visit(t *testing.T, address string) {
 	p.call(t, "Page.navigate", map[string]any{"url": address}, nil)
 	p.await(t, fmt.Sprintf("location.href.startsWith(%q) && document.readyState === 'complete'", address))
 }
+
+// resize gives the page a window of a size, in CSS pixels.
+func (p *page) resize(t *testing.T, width, height int) {
+	t.Helper()
+	p.call(t, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
+}
+
+// wantNoTrouble fails for each error and warning that the console has had.
+func (p *page) wantNoTrouble(t *testing.T) {
+	t.Helper()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, trouble := range p.troubles {
+		t.Error(trouble)
+	}
+}

@@ -341,10 +341,20 @@ func (b *backup) copyParts(ctx context.Context) (limit uint64, err error) {
 func (b *backup) copyJournal() error {
 	files, err := openSegments(b.peer.Dir)
 	defer closeAll(files)
-	for i := 0; err == nil && i < len(files); i++ {
-		err = b.copyPart(path.Join(homefile.Journal, filepath.Base(files[i].Name())), files[i])
+	if err != nil {
+		return err
 	}
-	return err
+	sizes, err := sizesOf(files)
+	if err != nil {
+		return err
+	}
+
+	for _, f := range files {
+		if err := b.copyPart(path.Join(homefile.Journal, filepath.Base(f.Name())), f); err != nil {
+			return err
+		}
+	}
+	return checkNotTruncated(files, sizes)
 }
 
 func (b *backup) copyPart(name string, f *os.File) error {

@@ -136,6 +136,28 @@ func openSegments(home string) ([]*os.File, error) {
 	}
 }
 
+func sizesOf(files []*os.File) (sizes []int64, _ error) {
+	for _, f := range files {
+		info, err := f.Stat()
+		if err != nil {
+			return nil, err
+		}
+		sizes = append(sizes, info.Size())
+	}
+	return sizes, nil
+}
+
+// checkNotTruncated returns an error if a segment has become smaller. A start may have moved its last records to a new one.
+func checkNotTruncated(files []*os.File, before []int64) error {
+	now, err := sizesOf(files)
+	for i := range now {
+		if now[i] < before[i] {
+			return errkind.Refusedf("a start of the peer has shortened %s during the backup, which was not changed: run the command again", files[i].Name())
+		}
+	}
+	return err
+}
+
 func closeAll(files []*os.File) {
 	for _, f := range files {
 		f.Close()

@@ -110,3 +110,25 @@ func (p *Pool) Waiting() int {
 	defer p.mu.Unlock()
 	return p.waiting.Len()
 }
+
+// ownTxs returns a form of each available transaction of this node's clients, in order of arrival.
+func ownTxs(p *Pool, form func(*entry) *block.Tx) (txs []*block.Tx) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for e := range p.table.allAvailable() {
+		if e.isOwn() {
+			txs = append(txs, form(e))
+		}
+	}
+	return txs
+}
+
+// outgoingTx implements Pool.Outgoing.
+func outgoingTx(p *Pool, t *block.Tx) *block.Tx {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if e, isPending := p.table.get(t.ID()); isPending {
+		return p.table.outgoing(e)
+	}
+	return t
+}

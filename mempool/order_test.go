@@ -76,6 +76,9 @@ func TestOriginNamesOnlyPendingPredecessors(t *testing.T) {
 	origin.Close()
 
 	origin = mustOpen(t, cfg)
+	if plain := origin.LocalPlain()[2]; !plain.Predecessor().IsZero() || origin.Outgoing(plain).Predecessor() != brief.ID() {
+		t.Errorf("the plain transaction names %s, and the outgoing one %s", plain.Predecessor().Short(), origin.Outgoing(plain).Predecessor().Short())
+	}
 	if got := origin.Local()[2].Predecessor(); got != brief.ID() {
 		t.Errorf("after a restart the last one follows %s", got.Short())
 	}

@@ -83,7 +83,7 @@ func (p *Pool) replay() error {
 		j.deleteFile(path)
 	}
 	j.segments, j.lastNumber = found.segments, found.next-1
-	j.splitLargeSegments(pending)
+	j.splitLargeSegments(pending, p.cfg.DiskRoom())
 
 	// Restore the order of arrival: compaction may have moved records to later segments.
 	slices.SortStableFunc(pending, func(a, b storedRecord) int { return a.at.Compare(b.at) })
@@ -106,7 +106,7 @@ func (p *Pool) replay() error {
 
 // readPending returns the records of the pending transactions, in the journal's order. Only these stay in memory.
 func (j *journal) readPending(found *scan, isPending func(*block.Tx) (bool, error), limit memory.Limit) (pending []storedRecord, err error) {
-	var bytes int64
+	var size memory.Pool
 	err = j.read(found, func(r storedRecord) error {
 		if is, err := isPending(r.tx); !is {
 			return err
@@ -114,9 +114,9 @@ func (j *journal) readPending(found *scan, isPending func(*block.Tx) (bool, erro
 		pending = append(pending, r)
 
 		// The warning comes at once, since the kernel may end the process before the end of the journal.
-		fitted := limit.Holds(bytes)
-		bytes += int64(r.tx.Size())
-		if fitted && !limit.Holds(bytes) {
+		fitted := limit.Holds(size)
+		size = memory.Pool{Txs: size.Txs + 1, Bytes: size.Bytes + r.tx.Size()}
+		if fitted && !limit.Holds(size) {
 			j.log.Warn("the journal's pending transactions may not fit into the memory limit", "limit", limit.String(),
 				"remedy", "if the peer is killed, raise the limit until they are committed")
 		}

@@ -6,12 +6,20 @@ import (
 )
 
 // Releases up to 0.8.0 have written the whole backlog into one segment at each start. Its space would be free only after its last
-// transaction, so the ledger would need as much again. A start therefore splits such a segment, from its end: it copies the last
-// records to a new segment, and then truncates the old one. After a crash in between, the next start reads duplicates.
+// transaction, so the ledger would need as much again. If the disk lacks that room, a start splits such a segment, from its end: it copies
+// the last records to a new segment, and then truncates the old one. After a crash in between, the next start reads duplicates. With
+// enough room the segment stays whole, since a backup may be reading it.
 
-// splitLargeSegments splits the segments that have more than twice the usual size, and updates the places of the pending records,
+// splitLargeSegments splits the segments that have more than twice the usual size, if room on the disk is scarce. It updates the places of the pending records,
 // which are in the journal's order. It only logs an error, since the journal works with large segments too.
-func (j *journal) splitLargeSegments(pending []storedRecord) {
+func (j *journal) splitLargeSegments(pending []storedRecord, room int64) {
+	for _, r := range pending {
+		room -= copiesOnDisk * int64(r.tx.Size())
+	}
+	if room >= 0 {
+		return
+	}
+
 	for len(pending) > 0 {
 		s := pending[0].segment
 		end := slices.IndexFunc(pending, func(r storedRecord) bool { return r.segment != s })

@@ -25,7 +25,7 @@ func TestLargeSplitSurvivesACrashAtEachStep(t *testing.T) {
 		for mode := range 4 {
 			d := newDisk(t.TempDir())
 			testkit.NoError(t, os.CopyFS(d.dir, os.DirFS(original.Journal)))
-			cfg := Config{Journal: d.dir, SegmentBytes: segmentBytes}
+			cfg := Config{Journal: d.dir, SegmentBytes: segmentBytes, DiskRoom: func() int64 { return 0 }}
 			d.sync()
 			d.fail, d.done, d.dead = fail, mode&1 > 0, mode&2 > 0
 			if p, err := open(cfg, d.durable); err == nil {
@@ -45,5 +45,21 @@ func TestLargeSplitSurvivesACrashAtEachStep(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// A backup of an earlier release would not notice that the file which it is copying has been truncated.
+func TestLargeSegmentStaysWholeOnADiskWithRoom(t *testing.T) {
+	cfg := Config{Journal: t.TempDir()}
+	p := quickly(t, cfg)
+	submitBacklog(t, p, 1)
+	path := p.journal.path(p.journal.lastNumber)
+	testkit.NoError(t, p.Close())
+	before := size(path)
+
+	cfg.SegmentBytes = smallSegment
+	quickly(t, cfg)
+	if after := size(path); after != before {
+		t.Errorf("the segment had %d bytes, and has %d", before, after)
 	}
 }

@@ -74,6 +74,9 @@ func TestWritersLeaveTheReserveFree(t *testing.T) {
 		if !errors.Is(verdict.Err, mempool.ErrBusy) || !strings.Contains(verdict.Err.Error(), "disk") {
 			t.Errorf("the verdict is %v", verdict)
 		}
+		if got := w.series(member)[`grapevine_bottleneck{cause="disk_space"}`]; got != 1 {
+			t.Errorf("the metric of the bottleneck is %v", got)
+		}
 		w.commit(0, w.tx("at the orderer"), time.Minute)
 		w.waitFor(time.Minute, "the results wait for room", func() bool {
 			return strings.Contains(fmt.Sprint(node.AppProblem(w.nodes[member])), "the disk is full")

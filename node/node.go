@@ -339,7 +339,7 @@ func (n *Node) openDriver() error {
 	n.pressure = backPressure{view: &n.view, pool: n.pool}
 	n.intake = &dissemination.Intake{Ledger: n.ledger, Pool: n.pool, Driver: n.driver, Check: n.cfg.CheckTx}
 	if n.app != nil {
-		n.app.Pooled(n.pool.Local())
+		n.app.Pooled(n.pool.LocalPlain())
 	}
 	return nil
 }

@@ -34,6 +34,8 @@ func (n *Node) throughput() ordering.Throughput {
 	// All other bottlenecks can be effects of loss, and a node that lacks processor time loses packets too.
 	isConfigured := t.Bottleneck == cutting.BlockSizeSetting || t.Bottleneck == cutting.NetworkMaximum
 	switch {
+	case n.cfg.Dir != "" && (reserve{&n.view, n.cfg.Dir}).roomForTxs() <= 0:
+		t.Bottleneck = cutting.DiskSpace
 	case isConfigured:
 	case n.overload.isRecent():
 		t.Bottleneck = cutting.Processor

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/internal/machine/memory"
+	"grapevine/mempool"
 	"grapevine/node"
 )
 
@@ -26,7 +27,8 @@ func applyMemoryLimit(cfg *node.Config) {
 		debug.SetMemoryLimit(limit.ForGo())
 	}
 
-	for _, d := range limit.Doubts(cfg.PoolMaxTxs, cfg.PoolMaxBytes) {
+	set := memory.Pool{Txs: cfg.PoolMaxTxs, Bytes: cfg.PoolMaxBytes}
+	for _, d := range limit.Doubts(set, memory.Pool{Txs: mempool.DefaultMaxTxs, Bytes: mempool.DefaultMaxBytes}) {
 		cfg.Logger.Warn("the peer may run out of memory under load", "why", d.Why, "remedy", d.Remedy)
 	}
 }

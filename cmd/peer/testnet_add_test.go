@@ -9,6 +9,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/files/dirglob"
 	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
 )
@@ -38,8 +39,8 @@ func (n testnet) beginAdd(t *testing.T) (pid int, interrupt func() string) {
 
 // files returns the names in the testnet's directory and in that of its links, and the logged actions.
 func (n testnet) files(t *testing.T) string {
-	names := testkit.Must(filepath.Glob(filepath.Join(n.dir, "*")))
-	names = append(names, testkit.Must(filepath.Glob(filepath.Join(n.dir, "testnet-links", "*")))...)
+	names := testkit.Must(dirglob.Match(n.dir, "*"))
+	names = append(names, testkit.Must(dirglob.Match(filepath.Join(n.dir, "testnet-links"), "*"))...)
 	return strings.Join(names, "\n") + "\n" + string(testkit.Must(os.ReadFile(filepath.Join(n.dir, "testnet-actions.log"))))
 }
 

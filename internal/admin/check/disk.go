@@ -66,8 +66,9 @@ func (all *Lines) addSnapshotSpace(dir string, room uint64, size int64) {
 	}
 }
 
+const makeRoom = "make room on the volume, or limit the ledger with the setting keep"
+
 func (all *Lines) addSpace(dir string, free, needed uint64) {
-	const makeRoom = "make room on the volume, or limit the ledger with the setting keep"
 	result := fmt.Sprintf("%d MiB are free, and the peer stops below %d", free>>20, needed>>20)
 	switch {
 	case free < needed:

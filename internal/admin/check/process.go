@@ -13,6 +13,7 @@ import (
 
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/machine/memory"
+	"grapevine/mempool"
 )
 
 // The limits below which a process gets a warning. They are guesses at what a small network needs.
@@ -153,7 +154,8 @@ func (p process) judge() (lines Lines) {
 	if p.memory >= nearlyAll*p.maxMemory {
 		lines.add(Warn, topic, tried, "it is short of memory: "+used, "raise MemoryMax in its unit, or its container's limit")
 	}
-	for _, d := range p.memoryLimit().Doubts(p.poolTxs, p.poolBytes) {
+	set := memory.Pool{Txs: p.poolTxs, Bytes: p.poolBytes}
+	for _, d := range p.memoryLimit().Doubts(set, memory.Pool{Txs: mempool.DefaultMaxTxs, Bytes: mempool.DefaultMaxBytes}) {
 		lines.add(Warn, topic, tried, d.Why, d.Remedy)
 	}
 

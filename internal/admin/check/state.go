@@ -19,6 +19,7 @@ import (
 	"grapevine/internal/admin/change"
 	"grapevine/internal/client/apiconn"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/ledger"
 	"grapevine/node"
 )
@@ -161,6 +162,8 @@ func (s *state) judgeStatus(tried string) {
 		s.lines.add(Fail, "peer", tried, "not ready: "+s.status.Reason, causeFirst)
 	case s.status.Note != "":
 		s.lines.add(Fail, "peer", tried, s.status.Note, causeFirst)
+	case s.status.Bottleneck == cutting.DiskSpace:
+		s.lines.add(Fail, "peer", tried, "it refuses all transactions, since its disk is nearly full", makeRoom)
 	default:
 		s.lines.pass("peer", tried, fmt.Sprintf("ready, height %d, neighbours %d, started %v ago", s.height, s.status.Neighbours, s.uptime()))
 	}

@@ -54,7 +54,7 @@ func (c *Core) beginBacklog(now time.Time, pending []*block.Tx) {
 
 	// A single batch costs too little to wait for a better way, or to postpone repairs.
 	if len(txs.FirstBatch(pending, txs.BatchBytes)) == len(pending) {
-		c.batcher.Add(pending...)
+		c.batcher.Add(c.outgoing(pending...)...)
 		return
 	}
 
@@ -64,6 +64,19 @@ func (c *Core) beginBacklog(now time.Time, pending []*block.Tx) {
 	}
 }
 
+// outgoing returns transactions of Config.Pending with their predecessors.
+func (c *Core) outgoing(list ...*block.Tx) []*block.Tx {
+	if c.cfg.Outgoing == nil {
+		return list
+	}
+
+	named := make([]*block.Tx, len(list))
+	for i, t := range list {
+		named[i] = c.cfg.Outgoing(t)
+	}
+	return named
+}
+
 // queueUrgent passes the changes of the rules and the markers to the batcher, since they may be what ends the outage. It returns
 // the other transactions, which it watches for their commit.
 func (c *Core) queueUrgent(list []*block.Tx) (payloads []*block.Tx) {
@@ -71,7 +84,7 @@ func (c *Core) queueUrgent(list []*block.Tx) (payloads []*block.Tx) {
 		if t.Kind == block.KindPayload {
 			payloads = append(payloads, t)
 		} else {
-			c.batcher.Add(t)
+			c.batcher.Add(c.outgoing(t)...)
 		}
 	}
 	c.retries.add(payloads)
@@ -137,7 +150,7 @@ func (c *Core) release(now time.Time, t *block.Tx) bool {
 	if c.retries.isCommitted(t) {
 		return false
 	}
-	c.batcher.Add(t)
+	c.batcher.Add(c.outgoing(t)...)
 
 	b := &c.backlog
 	if len(b.firstLeft) == 0 {

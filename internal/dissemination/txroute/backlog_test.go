@@ -226,3 +226,20 @@ func TestRoutedBacklogCrossesEachLinkOnce(t *testing.T) {
 		}
 	}
 }
+
+// Each named transaction is a copy, and a full pool has 100,000.
+func TestBacklogNamesPredecessorsOnlyOfWhatLeaves(t *testing.T) {
+	const count = 1000
+	o := newCutOffOrigin(count)
+	named := 0
+	o.cfg.Outgoing = func(tx *block.Tx) *block.Tx {
+		named++
+		return tx.WithPredecessor(block.ID{1})
+	}
+
+	o.connect(meshNeighbours)
+	o.run(3 * time.Second)
+	if window := slicedWindow / backlogTxBytes; named == 0 || named > 2*window {
+		t.Errorf("%d of %d transactions were named, want at most a window of %d", named, count, window)
+	}
+}

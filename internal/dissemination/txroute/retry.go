@@ -109,7 +109,7 @@ func (c *Core) continueRetry(now time.Time) {
 	r.backOff = 0
 	c.scheduleRetry(now)
 
-	bytes := message.Size(&message.Txs{Txs: r.batch()})
+	bytes := message.Size(&message.Txs{Txs: c.outgoing(r.batch()...)})
 	if !c.table.isPaused() && !c.backlogIsUnderWay(now) && c.direct.spend(now, bytes) {
 		c.sendRetry(c.table.leaderSet()) // it has just shown that it takes them
 	}
@@ -121,7 +121,7 @@ func (c *Core) sendRetry(to ordererSet) {
 	if !c.heldSince.IsZero() {
 		return // the links are too full even for first copies
 	}
-	batch := c.retries.batch()
+	batch := c.outgoing(c.retries.batch()...)
 	hasReceiver := len(c.table.neighbours) > 0 && len(c.table.orderers) > 0 && !c.table.isLeader(c.cfg.Self)
 	if len(batch) == 0 || !hasReceiver {
 		return

@@ -3,7 +3,10 @@
 // This package is for contributors.
 package memory
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Limit is the memory that a peer's process may use, in bytes. Zero means that there is no limit.
 type Limit int64
@@ -25,32 +28,33 @@ func (l Limit) Scale(usual int) int {
 	return int(int64(usual) * int64(max(l, Least)-fixed) / int64(Ample-fixed))
 }
 
-// Holds reports whether so many bytes of transactions fit beside the fixed needs. The allocator rounds each up by a quarter at most.
-func (l Limit) Holds(bytes int64) bool {
-	return l <= 0 || bytes+bytes/4 <= int64(l-fixed)
-}
+// Pool is the size of a pool of transactions.
+type Pool struct{ Txs, Bytes int }
 
-// entryBytes is about the memory of a small transaction in the pool, with its indexes.
+// entryBytes is about the memory of a transaction in the pool beside its bytes: its indexes, and the watch for its commit.
 const entryBytes = 800
+
+// Holds reports whether a pool fits beside the fixed needs. The allocator rounds each transaction up by a quarter at most.
+func (l Limit) Holds(p Pool) bool {
+	bytes := int64(p.Bytes)
+	return l <= 0 || bytes+bytes/4+int64(p.Txs)*entryBytes <= int64(l-fixed)
+}
 
 // Doubt is a reason why a peer may exceed its limit.
 type Doubt struct{ Why, Remedy string }
 
-// Doubts examines a limit, and the settings pool_max_txs and pool_max_bytes, which are zero by default.
-func (l Limit) Doubts(poolTxs, poolBytes int) (doubts []Doubt) {
+// Doubts examines a limit, and the settings pool_max_txs and pool_max_bytes. Those that are zero have their share of the usual size.
+func (l Limit) Doubts(set, usual Pool) (doubts []Doubt) {
 	const raise = "raise MemoryMax in its unit, or its container's limit"
 	if l > 0 && l < Least {
 		doubts = append(doubts, Doubt{fmt.Sprintf("its memory limit of %v is below %v", l, Least), raise})
 	}
 
-	doubtSetting := func(name string, value int, bytes int64) {
-		if value > 0 && !l.Holds(bytes) {
-			why := fmt.Sprintf("a full pool with %s = %d does not fit into its memory limit of %v", name, value, l)
-			doubts = append(doubts, Doubt{why, "remove the setting, or " + raise})
-		}
+	full := Pool{cmp.Or(set.Txs, l.Scale(usual.Txs)), cmp.Or(set.Bytes, l.Scale(usual.Bytes))}
+	if set != (Pool{}) && !l.Holds(full) {
+		why := fmt.Sprintf("a full pool with pool_max_txs = %d and pool_max_bytes = %d may not fit into its memory limit of %v", full.Txs, full.Bytes, l)
+		doubts = append(doubts, Doubt{why, "remove these settings, or " + raise})
 	}
-	doubtSetting("pool_max_txs", poolTxs, int64(poolTxs)*entryBytes)
-	doubtSetting("pool_max_bytes", poolBytes, int64(poolBytes))
 	return doubts
 }
 

@@ -13,11 +13,12 @@ const (
 	IntakeThrottle   = "intake_throttle"
 	PacketLoss       = "packet_loss"
 	Processor        = "processor"
+	DiskSpace        = "disk_space"
 )
 
 // Bottlenecks returns all bottlenecks.
 func Bottlenecks() []string {
-	return []string{NoBottleneck, BlockSizeSetting, NetworkMaximum, SlowCommits, LaggingPeers, AtTheLeader, IntakeThrottle, PacketLoss, Processor}
+	return []string{NoBottleneck, BlockSizeSetting, NetworkMaximum, SlowCommits, LaggingPeers, AtTheLeader, IntakeThrottle, PacketLoss, Processor, DiskSpace}
 }
 
 // BottleneckLasts is how long a bottleneck is reported after it was last seen. It spans the time between slow blocks.

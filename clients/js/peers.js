@@ -98,7 +98,9 @@ export class Tour {
 
     const errors = [...this.errors.values()], pauses = errors.filter((e) => !e.final).map((e) => e.pause);
     const patience = this.since + this.peers.patience - performance.now();
-    if (errors.length === this.peers.all.length && (pauses.length === 0 || patience <= 0)) throw this.#failure();
+    const haveAllFailed = errors.length === this.peers.all.length;
+    if (haveAllFailed && patience <= 0) this.peers.window.dismissOverdue();
+    if (haveAllFailed && (pauses.length === 0 || patience <= 0)) throw this.#failure();
 
     if (this.tried.size === this.peers.all.length) {
       this.tried = new Set(this.peers.all.filter((peer) => this.errors.get(peer)?.final));
@@ -119,7 +121,10 @@ export class Tour {
   async #backOff(slot) {
     const hasRoom = await this.peers.window.backOff(slot, this.since, this.signal);
     this.signal?.throwIfAborted();
-    if (!hasRoom) throw this.#failure();
+    if (!hasRoom) {
+      this.peers.window.dismissOverdue();
+      throw this.#failure();
+    }
     this.#renewPatience();
   }
 

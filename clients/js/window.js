@@ -72,18 +72,13 @@ export class Window {
     throw new Error("it was not sent, since the client's earlier calls have failed");
   }
 
-  /**
-   * Ends a call. A failure also ends the calls that have waited for a whole patience without any success. Otherwise each windowful of
-   * them would spend a patience of its own on the same outage.
-   * @param {Slot} slot
-   */
+  /** Ends a call. @param {Slot} slot */
   leave(slot) {
     const isLastRefused = !slot.hasRoom && this.#refused.size === 0;
     if (isLastRefused) this.#limit = maxWindow; // otherwise only a commit would end the others' wait
 
     this.#release(slot);
     if (slot.hasProgressed) this.#limit = Math.min(this.#limit + slot.cost, maxWindow);
-    else this.#dismissOverdue();
     this.#admit();
   }
 
@@ -138,7 +133,11 @@ export class Window {
     }
   }
 
-  #dismissOverdue() {
+  /**
+   * Is for a call that has exhausted its patience. Ends the calls that have waited for a whole patience without any success. Otherwise
+   * each windowful of them would spend a patience of its own on the same outage.
+   */
+  dismissOverdue() {
     while (this.#fresh.size > 0 && this.#patienceLeft(this.#fresh.first) <= 0) {
       const slot = this.#fresh.first;
       this.#fresh.delete(slot);

@@ -483,7 +483,10 @@ class Tour:
 
         pauses = [e.pause for e in self.errors.values() if not e.final]
         patience = self.since + self.peers.patience - time.monotonic()
-        if len(self.errors) == len(self.peers.all) and (not pauses or patience <= 0):
+        have_all_failed = len(self.errors) == len(self.peers.all)
+        if have_all_failed and patience <= 0:
+            self.peers.window.dismiss_overdue()
+        if have_all_failed and (not pauses or patience <= 0):
             raise _failure([str(e) for e in self.errors.values()])
 
         if len(self.tried) == len(self.peers.all):
@@ -499,6 +502,8 @@ class Tour:
     def _back_off(self, slot: Slot, since: float) -> None:
         self.peers.window.back_off(slot, since, self.deadline)
         if not slot.has_room:
+            if time.monotonic() < self.deadline:  # else the call's own timeout has ended the wait
+                self.peers.window.dismiss_overdue()
             raise _failure([str(e) for e in self.errors.values()])
         self.since = max(since, self.peers.window.progress_at)
 

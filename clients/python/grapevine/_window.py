@@ -54,25 +54,18 @@ class Window:
         slot.wait(deadline)
 
     def leave(self, slot: Slot) -> None:
-        """Ends a call.
-
-        A failure also ends the calls that have waited for a whole patience without any success. Otherwise each windowful of them
-        would spend a patience of its own on the same outage.
-        """
+        """Ends a call."""
         with self._lock:
             is_last_refused = slot in self._refused and len(self._refused) == 1
             if is_last_refused:  # otherwise only a commit would end the others' wait
                 self._limit = _MAX_WINDOW
 
-            has_begun = slot not in self._fresh
             self._fresh.pop(slot, None)
             self._refused.pop(slot, None)
             self._release(slot)
 
             if slot.has_progressed:
                 self._limit = min(self._limit + slot.cost, _MAX_WINDOW)
-            elif has_begun:
-                self._dismiss_overdue()
             self._admit()
 
     def progress(self, slot: Slot) -> None:
@@ -100,6 +93,19 @@ class Window:
                 return
             slot.wait(end)
 
+    def dismiss_overdue(self) -> None:
+        """Ends the calls that have waited for a whole patience without any success, once another has exhausted its patience.
+
+        Otherwise each windowful of them would spend a patience of its own on the same outage.
+        """
+        with self._lock:
+            while self._fresh:
+                slot = next(iter(self._fresh))
+                if time.monotonic() < self._patience_end(slot):
+                    return
+                del self._fresh[slot]
+                slot.woken.set()
+
     def _patience_end(self, slot: Slot) -> float:
         return max(slot.since, self.progress_at) + self._patience
 
@@ -115,11 +121,3 @@ class Window:
                 slot.has_room = True
                 self._used += slot.cost
                 slot.woken.set()
-
-    def _dismiss_overdue(self) -> None:
-        while self._fresh:
-            slot = next(iter(self._fresh))
-            if time.monotonic() < self._patience_end(slot):
-                return
-            del self._fresh[slot]
-            slot.woken.set()

@@ -83,7 +83,11 @@ func (c *commit) run(ctx context.Context) error {
 			c.since = p.window.renew(c.since)
 		}
 		isStalled := !slices.ContainsFunc(c.open, c.isPending) && time.Since(c.since) >= p.patience
-		if len(c.open) == 0 || isStalled {
+		if len(c.open) == 0 {
+			return nil
+		}
+		if isStalled {
+			p.window.dismissOverdue()
 			return nil
 		}
 
@@ -182,6 +186,9 @@ func (c *commit) backOffIfOverloaded(ctx context.Context) bool {
 	}
 	c.overloads = 0
 	hasRoom := c.slot.backOff(ctx, c.since)
+	if !hasRoom && ctx.Err() == nil {
+		c.tour.peers.window.dismissOverdue()
+	}
 	c.since = c.tour.peers.window.renew(c.since)
 	return hasRoom
 }

@@ -197,6 +197,7 @@ func (t *tour) fail(ctx context.Context, err error) error {
 	}
 
 	if !slices.Contains(t.errs, nil) && time.Since(t.since) >= t.peers.patience {
+		t.peers.window.dismissOverdue()
 		return t.failure()
 	}
 	if !slices.Contains(t.tried, false) {

@@ -72,8 +72,7 @@ func (p *Peers) Enter(ctx context.Context, sizes ...int) (*Slot, error) {
 	return nil, errStalled
 }
 
-// Leave ends a call. A failure also ends the calls that have waited for a whole patience without any success. Otherwise
-// each windowful of them would spend a patience of its own on the same outage.
+// Leave ends a call.
 func (s *Slot) Leave() {
 	w := &s.peers.window
 	w.mu.Lock()
@@ -87,8 +86,6 @@ func (s *Slot) Leave() {
 	s.release()
 	if s.hasProgressed {
 		w.limit = min(w.limit+s.cost, maxWindow)
-	} else {
-		w.dismissOverdue()
 	}
 	w.admit()
 }
@@ -122,6 +119,21 @@ func (s *Slot) backOff(ctx context.Context, since time.Time) bool {
 		s.wait(ctx, time.After(s.patienceLeft()))
 	}
 	return s.hasRoom
+}
+
+// dismissOverdue is for a call that has exhausted its patience. It ends the calls that have waited for a whole patience without any
+// success. Otherwise each windowful of them would spend a patience of its own on the same outage.
+func (w *window) dismissOverdue() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for w.fresh.Len() > 0 {
+		s := w.fresh.Front().Value.(*Slot)
+		if s.patienceLeft() > 0 {
+			return
+		}
+		w.fresh.Remove(w.fresh.Front())
+		close(s.woken)
+	}
 }
 
 // openCalls returns the number of calls that have room.
@@ -183,16 +195,5 @@ func (w *window) admit() {
 			w.calls++
 			close(s.woken)
 		}
-	}
-}
-
-func (w *window) dismissOverdue() {
-	for w.fresh.Len() > 0 {
-		s := w.fresh.Front().Value.(*Slot)
-		if s.patienceLeft() > 0 {
-			return
-		}
-		w.fresh.Remove(w.fresh.Front())
-		close(s.woken)
 	}
 }

@@ -40,15 +40,17 @@ func TestWindowShrinksByRefusalsAndGrowsByCommits(t *testing.T) {
 }
 
 func TestWaitForRoomEnds(t *testing.T) {
+	giveUp := func(s *Slot) { s.peers.window.dismissOverdue(); s.Leave() }
 	for name, c := range map[string]struct {
 		after time.Duration
 		end   func(*Slot)
 		want  error
 	}{
-		"a late success":   {time.Hour, func(s *Slot) { s.Progress(); s.Leave() }, nil},
-		"an early failure": {time.Second, (*Slot).Leave, nil},
-		"an outage":        {time.Minute, (*Slot).Leave, errStalled},
-		"its time limit":   {0, func(*Slot) {}, context.DeadlineExceeded},
+		"a late success":      {time.Hour, func(s *Slot) { s.Progress(); s.Leave() }, nil},
+		"a late cancellation": {time.Hour, (*Slot).Leave, nil},
+		"an early failure":    {time.Second, giveUp, nil},
+		"an outage":           {time.Minute, giveUp, errStalled},
+		"its time limit":      {0, func(*Slot) {}, context.DeadlineExceeded},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &Peers{patience: time.Minute}

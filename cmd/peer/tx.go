@@ -96,7 +96,7 @@ file: do not submit its input again.`,
 		rejects: rejectsFlag(cmd),
 		keyPath: keyFlag(cmd),
 		wait:    cmd.Flags().Bool("wait", false, "wait until all transactions are in blocks"),
-		timeout: cmd.Flags().Duration("timeout", time.Minute, "time limit for --wait, and for retries while the node's pool is full or an open pipe has no node"),
+		timeout: cmd.Flags().Duration("timeout", time.Minute, "time limit for --wait without a further commit, and for retries while the node's pool is full or an open pipe has no node"),
 		out:     cli.OutputFlag(cmd),
 	}
 	cmd.Flags().BoolVar(&s.from.signed, "signed", false, "the input is the output of peer tx sign: submit it as it is")
@@ -362,7 +362,7 @@ func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line traffic.Line, i
 // await waits until every transaction that was not refused is in a block, or has expired.
 func (s submission) await(ctx context.Context, peers *failover.Peers, res *submitResult) error {
 	timeoutErr := cli.TimedOut(fmt.Errorf("in no block after %s (--timeout); peer tx get shows its current status", *s.timeout))
-	ctx, cancel := context.WithTimeoutCause(ctx, *s.timeout, timeoutErr)
+	ctx, progress, cancel := withStallTimeout(ctx, *s.timeout, timeoutErr)
 	defer cancel()
 	bar := cli.NewProgress("waiting for blocks")
 	defer bar.End()
@@ -380,6 +380,7 @@ func (s submission) await(ctx context.Context, peers *failover.Peers, res *submi
 		}
 		res.settle(&res.Txs[i], outcome)
 		bar.Update(i+1, len(res.Txs), "")
+		progress()
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (r *txResult) text() string {
 
 // awaitResults waits for the application's results of the committed transactions.
 func (s submission) awaitResults(ctx context.Context, peers *failover.Peers, res *submitResult) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, *s.timeout, cli.TimedOut(fmt.Errorf("not executed after %s (--timeout)", *s.timeout)))
+	ctx, progress, cancel := withStallTimeout(ctx, *s.timeout, cli.TimedOut(fmt.Errorf("not executed after %s (--timeout)", *s.timeout)))
 	defer cancel()
 	var height uint64
 	var ofBlock []*apipb.TxResult
@@ -59,6 +59,7 @@ func (s submission) awaitResults(ctx context.Context, peers *failover.Peers, res
 		if err != nil {
 			return fmt.Errorf("transaction %s is committed in block %d, so do not submit it again; waiting for its result: %w", t.ID, t.Height, err)
 		}
+		progress()
 		if t.Result = resultOf(result); t.Height != height && i+1 < len(res.Txs) && res.Txs[i+1].Height == t.Height {
 			height, ofBlock = t.Height, blockResults(ctx, peers, t.Height)
 		}

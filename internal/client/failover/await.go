@@ -57,8 +57,13 @@ func (d dropped) Error() string { return string(d) }
 func (p *Peers) Await(ctx context.Context, txs []Signed) iter.Seq2[Outcome, error] {
 	return func(yield func(Outcome, error) bool) {
 		w := &waiter{tour: p.newTour(), sent: time.Now()}
-		for i := range txs {
-			outcome, err := w.await(ctx, txs[i:])
+		batch := awaitBatch{size: resendBatch}
+		for rest := txs; len(rest) > 0; rest = rest[1:] {
+			outcome, isKnown := batch.next(ctx, w.tour, rest)
+			var err error
+			if !isKnown {
+				outcome, err = w.await(ctx, rest)
+			}
 			if !yield(outcome, err) || err != nil {
 				return
 			}

@@ -87,13 +87,12 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, pattern strin
 	}
 	client, err := s.decide(p, c, pattern)
 	if err != nil {
-		return access.Client{}, nil, s.deny(w, r, err)
+		err = s.deny(w, r, err)
+		s.accessLog.refusal(requester{pattern, client.Name, r.RemoteAddr}, err)
+		return access.Client{}, nil, err
 	}
 	if isGuess := p.Secured && (c.token != "" || len(c.chain) > 0) && client.Name == ""; isGuess { // at an open route
 		s.throttle(w, r)
-	}
-	if p.Secured && scopeOf(pattern) == access.Operate {
-		s.cfg.Logger.Info("api operation", "route", pattern, "client", client.Name, "remote", r.RemoteAddr)
 	}
 	if scopeOf(pattern) == access.None {
 		return client, func() {}, nil
@@ -119,7 +118,6 @@ func (s *Server) deny(w http.ResponseWriter, r *http.Request, err error) error {
 		w.Header().Set("WWW-Authenticate", `Bearer realm="grapevine"`)
 	}
 	s.cfg.OnRefusal(code.String())
-	s.cfg.Logger.Debug("api request refused", "remote", r.RemoteAddr, "err", err)
 	return err
 }
 

@@ -40,8 +40,9 @@ func (e *Events) Await(ctx context.Context, number uint64) (*apipb.Event, uint64
 }
 
 // SendEvent implements apipbconnect.NodeHandler.
-func (n *node) SendEvent(_ context.Context, req *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error) {
-	err := n.cfg.Tell(req.Msg.Name, req.Msg.Payload)
+func (n *node) SendEvent(ctx context.Context, req *connect.Request[apipb.SendEventRequest]) (_ *connect.Response[apipb.SendEventResponse], err error) {
+	defer n.accessLog.operation(ctx, &err, "name", clipped(req.Msg.Name), "bytes", len(req.Msg.Payload))
+	err = n.cfg.Tell(req.Msg.Name, req.Msg.Payload)
 	if errors.Is(err, ErrLater) {
 		return nil, connect.NewError(connect.CodeUnavailable, err)
 	}

@@ -82,8 +82,9 @@ func (c *gatewayClient) MaySubmit() error {
 		c.s.cfg.OnRefusal(connect.CodePermissionDenied.String())
 		return errors.New("a page of another origin may have caused this GET: broadcast by POST")
 	}
-	_, err := c.s.decide(c.s.authority.Last(), c.s.callerOf(c.r), "POST /v1/txs")
+	client, err := c.s.decide(c.s.authority.Last(), c.s.callerOf(c.r), "POST /v1/txs")
 	if err != nil {
+		c.s.accessLog.refusal(requester{"gateway", client.Name, c.r.RemoteAddr}, err)
 		c.s.cfg.OnRefusal(connect.CodeOf(err).String())
 	}
 	return err

@@ -47,6 +47,10 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		}
 		defer done()
 		ctx = execution.WithClient(ctx, cmp.Or(client.Name, from.String()))
+		ctx = context.WithValue(ctx, requesterKey{}, requester{pattern, client.Name, r.RemoteAddr})
+		if isProfile := strings.HasPrefix(pattern, "GET /debug/pprof/"); isProfile { // it changes nothing, but shows the node's insides
+			s.accessLog.operation(ctx, new(error))
+		}
 		if client.Scope >= access.Read {
 			h.Set(apicall.NetworkHeader, s.network)
 			h.Add("Access-Control-Expose-Headers", apicall.NetworkHeader)
@@ -78,6 +82,10 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 // the attacker's page as the same origin. Only the Host header shows the attacker's name. IP addresses
 // in the Host header are safe. Without Config.Public only loopback addresses are valid.
 func (s *Server) checkHost(r *http.Request) error {
+	if r.Host == "" { // as in the health checks of load balancers; every browser sends the header
+		return nil
+	}
+
 	host := hostName(r.Host)
 	if ip := net.ParseIP(host); ip != nil && (s.cfg.Public || ip.IsLoopback()) {
 		return nil
@@ -161,7 +169,9 @@ func (s *Server) checkClient(w http.ResponseWriter, r *http.Request, pattern str
 	}
 	if err := cmp.Or(s.checkHost(r), s.checkOrigin(r)); err != nil {
 		s.cfg.OnRefusal(connect.CodePermissionDenied.String())
-		return access.Client{}, nil, connect.NewError(connect.CodePermissionDenied, err)
+		err = connect.NewError(connect.CodePermissionDenied, err)
+		s.accessLog.refusal(requester{route: pattern, remote: r.RemoteAddr}, err)
+		return access.Client{}, nil, err
 	}
 	if client, done, err = s.authorize(w, r, pattern, cancel); hasBody(r) && (err != nil || scopeOf(pattern) == access.None) {
 		control.SetReadDeadline(time.Now().Add(min(refusedBodyTimeout, s.cfg.Stall)))

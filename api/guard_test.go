@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"grapevine/internal/test/testkit"
 )
 
 func TestHostIsChecked(t *testing.T) {
@@ -56,6 +58,20 @@ func TestPublicServesAnyAddressButNoOtherName(t *testing.T) {
 		if strings.Contains(body, w.server.Addr()) {
 			t.Errorf("%s: %s recommends an address that no client can use", host, body)
 		}
+	}
+}
+
+// HAProxy sends this for "option httpchk GET /readyz".
+func TestHealthCheckNeedsNoHost(t *testing.T) {
+	w := newWorld(t, nil)
+	conn := testkit.Must(net.Dial("tcp", w.server.listener.Addr().String()))
+	defer conn.Close()
+
+	fmt.Fprint(conn, "GET /readyz HTTP/1.0\r\n\r\n")
+	res := testkit.Must(http.ReadResponse(bufio.NewReader(conn), nil))
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusOK {
+		t.Errorf("the answer is %s", res.Status)
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 )
 
 // PruneLedger implements apipbconnect.NodeHandler.
-func (n *node) PruneLedger(_ context.Context, req *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error) {
+func (n *node) PruneLedger(ctx context.Context, req *connect.Request[apipb.PruneLedgerRequest]) (_ *connect.Response[apipb.PruneLedgerResponse], err error) {
+	defer n.accessLog.operation(ctx, &err, "keep", clipped(req.Msg.Keep))
 	if n.cfg.Prune == nil {
 		return nil, refused(errors.New("this node deletes no blocks"))
 	}
@@ -20,7 +21,6 @@ func (n *node) PruneLedger(_ context.Context, req *connect.Request[apipb.PruneLe
 	if err != nil {
 		return nil, invalid("keep: %w", err)
 	}
-	n.cfg.Logger.Info("a client of the API asks to delete old blocks", "keep", keep, "remote", req.Peer().Addr)
 
 	oldBase := n.cfg.Ledger.Base()
 	before := n.cfg.Ledger.DiskBytes()

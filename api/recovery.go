@@ -46,7 +46,8 @@ const maxRecoveryBlocks = 64
 func refused(err error) error { return connect.NewError(connect.CodeFailedPrecondition, err) }
 
 // FreezeOrderer implements apipbconnect.NodeHandler.
-func (n *node) FreezeOrderer(ctx context.Context, req *connect.Request[apipb.FreezeOrdererRequest]) (*connect.Response[apipb.FreezeOrdererResponse], error) {
+func (n *node) FreezeOrderer(ctx context.Context, req *connect.Request[apipb.FreezeOrdererRequest]) (_ *connect.Response[apipb.FreezeOrdererResponse], err error) {
+	defer n.accessLog.operation(ctx, &err)
 	request, err := chain.DecodeFreezeRequest(req.Msg.Request)
 	if err != nil {
 		return nil, invalid("%w", err)
@@ -101,7 +102,8 @@ func (n *node) DraftRecovery(_ context.Context, req *connect.Request[apipb.Draft
 }
 
 // SubmitRecovery implements apipbconnect.NodeHandler.
-func (n *node) SubmitRecovery(ctx context.Context, req *connect.Request[apipb.SubmitRecoveryRequest]) (*connect.Response[apipb.SubmitRecoveryResponse], error) {
+func (n *node) SubmitRecovery(ctx context.Context, req *connect.Request[apipb.SubmitRecoveryRequest]) (_ *connect.Response[apipb.SubmitRecoveryResponse], err error) {
+	defer n.accessLog.operation(ctx, &err, "blocks", len(req.Msg.Blocks))
 	if count := len(req.Msg.Blocks); count == 0 || count > maxRecoveryBlocks {
 		return nil, invalid("%d blocks: want 1 to %d", count, maxRecoveryBlocks)
 	}

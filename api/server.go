@@ -44,6 +44,7 @@ type Server struct {
 	authority *access.Authority
 	hasTLS    bool
 	guesses   access.Guesses
+	accessLog accessLog
 	running   sync.Map // its keys are of the type *runningRequest
 }
 
@@ -71,6 +72,7 @@ func Listen(cfg Config) (*Server, error) {
 		streams: newLimiter(maxStreams),
 		scrapes: newLimiter(maxScrapes),
 	}
+	s.accessLog.log = cfg.Logger
 	s.listener = newConnLimiter(l, s.newQueue())
 
 	var err error
@@ -203,6 +205,7 @@ func (s *Server) watchAccess() (wait func()) {
 func (s *Server) shutdown(ctx context.Context) {
 	s.stop()
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Grace)
+	defer s.accessLog.summarize()
 	var closing sync.WaitGroup
 	defer closing.Wait()
 	defer cancel()
@@ -220,6 +223,7 @@ func (s *Server) openStream(ctx context.Context) (done func(), err error) {
 		return l.release, nil
 	}
 	l.release()
+	s.cfg.OnRefusal(connect.CodeResourceExhausted.String())
 	return nil, connect.NewError(connect.CodeResourceExhausted, fmt.Errorf(
 		"too many open streams: the maximum is %d in total, and %d from one address: close one first", s.streams.size, l.source.size))
 }
@@ -243,7 +247,7 @@ func (s *Server) metrics() http.HandlerFunc {
 func (s *Server) routes() *router {
 	mux := &router{ServeMux: http.NewServeMux()}
 	n := &node{
-		cfg: s.cfg, openStream: s.openStream, stopping: s.stopping,
+		cfg: s.cfg, accessLog: &s.accessLog, openStream: s.openStream, stopping: s.stopping,
 		waiting: s.cfg.newMemoryLimiter(maxWaiting), proving: newLimiter(maxProving), scans: newScanLimiter(),
 	}
 	_, methods := apipbconnect.NewNodeHandler(n,

@@ -25,6 +25,7 @@ import (
 // node implements the service's methods.
 type node struct {
 	cfg        Config
+	accessLog  *accessLog
 	openStream func(context.Context) (done func(), err error)
 	stopping   context.Context // done at shutdown, which ends all streams
 	waiting    *limiter        // limits the number of requests that wait for blocks
@@ -129,6 +130,11 @@ func (n *node) submit(ctx context.Context, txs []*block.Tx, indexes []int, verdi
 
 	for i, v := range got {
 		verdicts[indexes[i]] = verdictView(txs[i], v)
+
+		isNew := v.Status == mempool.Accepted || v.Err != nil
+		if txs[i].Kind == block.KindConfig && isNew {
+			n.accessLog.operation(ctx, &v.Err, "change", txs[i].ID())
+		}
 	}
 	return nil
 }

@@ -17,11 +17,11 @@ const stepDownTimeout = 20 * time.Second
 var errNoSuccessor = errors.New("no other orderer leads yet, though one may still take over: peer status shows whether a quorum runs")
 
 // StepDown implements apipbconnect.NodeHandler.
-func (n *node) StepDown(ctx context.Context, req *connect.Request[apipb.StepDownRequest]) (*connect.Response[apipb.StepDownResponse], error) {
+func (n *node) StepDown(ctx context.Context, req *connect.Request[apipb.StepDownRequest]) (_ *connect.Response[apipb.StepDownResponse], err error) {
+	defer n.accessLog.operation(ctx, &err)
 	if n.cfg.StepDown == nil {
 		return nil, refused(errors.New("this node is no orderer"))
 	}
-	n.cfg.Logger.Info("a client of the API asks this orderer to step down", "remote", req.Peer().Addr)
 
 	ctx, cancel := context.WithTimeout(ctx, stepDownTimeout)
 	defer cancel()

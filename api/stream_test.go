@@ -216,10 +216,14 @@ func TestShutdownCutsOffAfterGrace(t *testing.T) {
 }
 
 func TestStreamsAreCounted(t *testing.T) {
-	w := newWorld(t, nil)
+	refusals := make(chan string, 1)
+	w := newWorld(t, func(c *Config) { c.OnRefusal = func(code string) { refusals <- code } })
 	w.server.streams.total.TryAcquire(maxStreams)
 	status, body := w.get("/v1/blocks")
 	w.want("one too many", status, body, http.StatusTooManyRequests, "too many open streams: the maximum is 128")
+	if len(refusals) != 1 || <-refusals != "resource_exhausted" {
+		t.Error("the refusal is not counted")
+	}
 	w.server.streams.total.Release(1)
 	w.lines("/v1/blocks")
 }

@@ -10,7 +10,8 @@ import (
 )
 
 // SetTags implements apipbconnect.NodeHandler.
-func (n *node) SetTags(_ context.Context, req *connect.Request[apipb.SetTagsRequest]) (*connect.Response[apipb.SetTagsResponse], error) {
+func (n *node) SetTags(ctx context.Context, req *connect.Request[apipb.SetTagsRequest]) (_ *connect.Response[apipb.SetTagsResponse], err error) {
+	defer n.accessLog.operation(ctx, &err, "set", clipped(req.Msg.Set), "remove", clipped(req.Msg.Remove))
 	if n.cfg.SetTags == nil {
 		return nil, refused(errors.New("this node has no tags"))
 	}
@@ -18,7 +19,6 @@ func (n *node) SetTags(_ context.Context, req *connect.Request[apipb.SetTagsRequ
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
-	n.cfg.Logger.Info("a client of the API has changed the tags", "set", req.Msg.Set, "removed", len(req.Msg.Remove), "remote", req.Peer().Addr)
 	return connect.NewResponse(&apipb.SetTagsResponse{Tags: tags}), nil
 }
 

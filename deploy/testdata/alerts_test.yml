@@ -33,3 +33,31 @@ tests:
               summary: a finds no quorum of orderers that agrees on a block's results
               description: Its status names the block and the missing orderers. See "When there is no proof" in docs/proofs.md.
       - {alertname: GrapevineResultsUncertified, eval_time: 5m}
+
+  # An organisation scrapes only its own peer. That falls behind at minute 5, and loses its neighbours at minute 25.
+  # The job grapevine-solo is a network of one peer.
+  - interval: 1m
+    input_series:
+      - series: grapevine_behind{job="grapevine", instance="own"}
+        values: 0x4 1x30
+      - series: grapevine_p2p_neighbours{job="grapevine", instance="own"}
+        values: 4x24 0x10
+      - series: grapevine_p2p_neighbours{job="grapevine-solo", instance="only"}
+        values: 0x35
+    alert_rule_test:
+      - {alertname: GrapevinePeerDoesNotKeepUp, eval_time: 19m}
+      - alertname: GrapevinePeerDoesNotKeepUp
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: grapevine, instance: own}
+            exp_annotations:
+              summary: own does not keep up with the chain
+              description: That is normal for a while after a long absence. Otherwise check its link, disk and processor.
+      - {alertname: GrapevinePeerAlone, eval_time: 29m}
+      - alertname: GrapevinePeerAlone
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: grapevine, instance: own}
+            exp_annotations:
+              summary: own has no neighbours
+              description: See that its bootstrap peers run, and can be reached from there.

@@ -139,8 +139,11 @@ groups:
           summary: "{{ $labels.instance }} is not ready"
           description: Its /readyz reports why.
 
+      # A network of one peer is no fault. An organisation may scrape only its own peer, so earlier neighbours count too.
       - alert: GrapevinePeerAlone
-        expr: grapevine_p2p_neighbours{job=~"grapevine.*"} == 0 and on (job) count by (job) (grapevine_ready{job=~"grapevine.*"}) > 1
+        expr: |
+          grapevine_p2p_neighbours{job=~"grapevine.*"} == 0 and on (job) count by (job) (grapevine_ready{job=~"grapevine.*"}) > 1
+          or grapevine_p2p_neighbours{job=~"grapevine.*"} == 0 and max_over_time(grapevine_p2p_neighbours{job=~"grapevine.*"}[1d]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -156,6 +159,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} blocks behind"
+
+      # The peer knows this by itself, so no other peer has to be scraped.
+      - alert: GrapevinePeerDoesNotKeepUp
+        expr: grapevine_behind{job=~"grapevine.*"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not keep up with the chain"
+          description: That is normal for a while after a long absence. Otherwise check its link, disk and processor.
 
       - alert: GrapevineTransactionsExpired
         expr: increase(grapevine_pool_expired_total{job=~"grapevine.*"}[10m]) > 0

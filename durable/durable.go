@@ -66,7 +66,7 @@ func (s Steps) Open(path string, content []byte, mode fs.FileMode) (*os.File, er
 
 // OpenFilled is like Open, but calls fill to write the content. So the content need not be in memory at once.
 func (s Steps) OpenFilled(path string, fill func(io.Writer) error, mode fs.FileMode) (*os.File, error) {
-	file, err := diskwatch.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_RDWR|syscall.O_NOFOLLOW, mode)
+	file, err := diskwatch.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_RDWR|noFollow, mode)
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +170,7 @@ func (s Steps) SyncDir(dir string) error {
 		if err != nil {
 			return fmt.Errorf("syncing %s: %w", dir, err)
 		}
-		if err := errors.Join(d.Sync(), d.Close()); err != nil {
+		if err := errors.Join(syncDir(d), d.Close()); err != nil {
 			return fmt.Errorf("syncing %s: %w", dir, err)
 		}
 		return nil

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"syscall"
 
 	"grapevine/durable"
 	"grapevine/internal/text/keytext"
@@ -48,22 +47,6 @@ func readSeed(path string) (seed [32]byte, err error) {
 		return seed, fmt.Errorf("key %s: %w", path, err)
 	}
 	return seed, nil
-}
-
-// checkMode returns an error if the mode of a key file gives access to other users than the owner. If the owner is root, the
-// file's group may have access, as with ssh and PostgreSQL. This is necessary for a Kubernetes Secret in a pod that does not
-// run as root, and so cannot change the mode.
-func checkMode(info fs.FileInfo) error {
-	stat, ok := info.Sys().(*syscall.Stat_t)
-	switch mode, ownedByRoot := info.Mode().Perm(), ok && stat.Uid == 0; {
-	case mode&0o007 != 0 && ownedByRoot:
-		return errors.New("everybody can read the secret: run chmod 600 on it, or give its volume defaultMode: 0400 if it is a Secret of Kubernetes")
-	case mode&0o007 != 0:
-		return errors.New("everybody can read the secret: run chmod 600 on it")
-	case mode&0o070 != 0 && !ownedByRoot:
-		return errors.New("its group can read the secret: run chmod 600 on it; if a pod's fsGroup sets the mode anew at each start, give the pod fsGroupChangePolicy: OnRootMismatch")
-	}
-	return nil
 }
 
 // CreateKey atomically writes a key to a new file with mode 0600. If the file exists, CreateKey does not change it, and the

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
-	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -70,79 +67,4 @@ func intendedLogFormat(flags *pflag.FlagSet) string {
 		return "json"
 	}
 	return "text"
-}
-
-// logTimeout is how long writing a log line may take. It is a guess: even with a busy disk or a slow reader a write should take
-// less.
-const logTimeout = time.Second
-
-// lossyLog writes log lines, and blocks the caller for at most logTimeout, even if the reader of the log has
-// exited or has stopped reading. Lines that it cannot write are lost. It logs the number of lost lines before
-// the next line that it can write. As long as writes succeed, a line is written before Write returns, so a crash
-// of the process loses no lines.
-type lossyLog struct {
-	lines   chan []byte // lines for the goroutine that writes them
-	written chan error  // the result of each write
-
-	mu      sync.Mutex
-	blocked bool                  // guarded by mu: a write has taken longer than logTimeout and still runs
-	writing int                   // guarded by mu: number of lines that are lost if the current write fails
-	lost    int                   // guarded by mu: number of lost lines that no notice has reported yet
-	notice  func(lost int) []byte // returns a log line that reports the number of lost lines
-}
-
-// newLossyLog returns a log that writes to w. Format is the log format of notices. The log's goroutine runs until
-// the process exits.
-func newLossyLog(w io.Writer, format string) *lossyLog {
-	l := &lossyLog{lines: make(chan []byte), written: make(chan error, 1)}
-	l.notice = func(lost int) []byte {
-		var line bytes.Buffer
-		newLogger(&line, format, new(slog.LevelVar)).Warn("log lines lost", "lines", lost)
-		return line.Bytes()
-	}
-	go func() {
-		for line := range l.lines {
-			_, err := w.Write(line)
-			l.written <- err
-		}
-	}()
-	return l
-}
-
-// Write implements io.Writer. It never fails, since an error could not be logged either.
-func (l *lossyLog) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.blocked {
-		select {
-		case err := <-l.written:
-			l.writeEnded(err)
-		default:
-			l.lost++
-			return len(line), nil
-		}
-	}
-	text := bytes.Clone(line) // the caller reuses its buffer
-	if l.lost > 0 {
-		text = append(l.notice(l.lost), line...)
-	}
-	l.writing, l.lost = l.lost+1, 0 // if this write fails, the lines in the notice count as lost again
-	l.lines <- text
-	timeout := time.NewTimer(logTimeout)
-	defer timeout.Stop()
-	select {
-	case err := <-l.written:
-		l.writeEnded(err)
-	case <-timeout.C:
-		l.blocked = true
-	}
-	return len(line), nil
-}
-
-// writeEnded records the result of a write. The caller holds mu.
-func (l *lossyLog) writeEnded(err error) {
-	l.blocked = false
-	if err != nil {
-		l.lost += l.writing
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,7 +40,6 @@ func TestLogGoesOnWithoutItsReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reader := &logReader{}
 		out := newLossyLog(reader, "text")
-		defer close(out.lines)
 		log := newLogger(out, "text", new(slog.LevelVar))
 		says := func(want ...string) {
 			t.Helper()
@@ -69,7 +69,7 @@ func TestLogGoesOnWithoutItsReader(t *testing.T) {
 		reader.free = make(chan struct{})
 		begun := time.Now()
 		for range 5 {
-			log.Info("waits") // the blocked reader already has the first line
+			log.Info("waits", "text", strings.Repeat("x", maxQueuedLog/2)) // the reader has the first line, and the queue two more
 		}
 		if took := time.Since(begun); took != logTimeout {
 			t.Errorf("five lines that nobody reads took %v, want %v", took, logTimeout)
@@ -78,8 +78,41 @@ func TestLogGoesOnWithoutItsReader(t *testing.T) {
 		synctest.Wait()
 		log.Info("three")
 		log.Info("four")
-		says("msg=waits", `msg="log lines lost" lines=4`, "msg=three", "msg=four")
+		says("xx", "xx", "xx", `msg="log lines lost" lines=2`, "msg=three", "msg=four")
 	})
+}
+
+// slowReader takes some time for each write.
+type slowReader struct {
+	pause time.Duration
+	lines atomic.Int64
+}
+
+func (r *slowReader) Write(text []byte) (int, error) {
+	time.Sleep(r.pause)
+	r.lines.Add(int64(bytes.Count(text, []byte("\n"))))
+	return len(text), nil
+}
+
+func TestSlowReaderDoesNotSetThePaceOfTheWriter(t *testing.T) {
+	const lines, interval = 5000, 20 * time.Millisecond
+	for _, pause := range []time.Duration{10 * time.Millisecond, 400 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			reader := &slowReader{pause: pause}
+			out := newLossyLog(reader, "text")
+			begun := time.Now()
+			for range lines {
+				time.Sleep(interval)
+				fmt.Fprintln(out, "block accepted")
+			}
+			waited := time.Since(begun) - lines*interval
+
+			out.flush()
+			if limit := logTimeout + time.Since(begun)/logWaitShare; waited > limit || reader.lines.Load() != lines {
+				t.Errorf("with pauses of %v the writer waits for %v, want at most %v; %d lines are written", pause, waited, limit, reader.lines.Load())
+			}
+		})
+	}
 }
 
 // With log_format = "json" all lines of a start that fails are JSON, whatever is wrong.

@@ -76,3 +76,14 @@ func TestInterruptedRangeIsNoSuccess(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeZoneIsLoadedOrNamedAsUnknown(t *testing.T) {
+	for zone, isKnown := range map[string]bool{"": true, "UTC0": true, ":America/New_York": true, "America/NewYork": false, "CET-1CEST,M3.5.0": false} {
+		cmd := program.Command(t, "version")
+		cmd.Env = append(os.Environ(), "TZ="+zone)
+		said := clitest.Run(t, cmd).Want(t, cli.ExitOK).Err
+		if strings.Contains(said, "names no time zone") == isKnown {
+			t.Errorf("with TZ=%s the program says %q", zone, said)
+		}
+	}
+}

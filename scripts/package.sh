@@ -1,20 +1,23 @@
 #!/usr/bin/env bash
-# What others install: archives for Linux and macOS, Debian packages, and their checksums.
+# What others install: archives for Linux and macOS, Debian packages, bills of materials, and their checksums.
 # The same commit gives the same bytes, wherever and whenever it is built with the same Go.
 set -euo pipefail
 here=$PWD
 cd "$(dirname "$0")/.."
 
 targets=(linux-amd64 linux-arm64 macos-amd64 macos-arm64)
+bom_tool=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 
 usage() {
 	cat <<'HELP'
-Usage: scripts/package.sh [--dir DIR] [TARGET…]
-       scripts/package.sh [--dir DIR] --trial
+Usage: scripts/package.sh [--dir DIR] [--sign KEY] [TARGET…]
+       scripts/package.sh [--dir DIR] [--sign KEY] --trial
        scripts/package.sh --version | --licences
        scripts/package.sh --test [EARLIER.deb]
 
   --dir DIR   where the files go (default dist)
+  --sign KEY  sign the checksums with ssh-keygen: KEY is the file of an SSH private key, or of
+              the public key of one in ssh-agent
   TARGET      linux-amd64, linux-arm64, macos-amd64 or macos-arm64 (default: all); those
               of Linux give a Debian package too
   --trial     only this machine's archive, of the files as they are and with the Go settings
@@ -74,13 +77,18 @@ licences() {
 	done < <(for os in linux darwin; do GOOS=$os go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/peer ./cmd/lab; done | sort -u)
 }
 
-dir=dist chosen=() trial=false
+dir=dist chosen=() trial=false key=''
 while (($#)); do
 	case $1 in
 	--dir)
 		[[ -n ${2-} ]] || die "--dir wants a value"
 		dir=$2
 		[[ $dir == /* ]] || dir=$here/$dir
+		shift
+		;;
+	--sign)
+		[[ -f ${2:+$(cd "$here" && realpath -m -- "$2")} ]] || die "--sign wants the file of a key${2:+, and there is no $2}"
+		key=$(cd "$here" && realpath -- "$2")
 		shift
 		;;
 	--trial) trial=true ;;
@@ -107,6 +115,7 @@ for program in tar date; do # which have flags of their own
 	[[ $("$program" --version 2>/dev/null) == *GNU* ]] || fail "$program is not GNU's: install GNU tar and coreutils, and have them first in PATH by these names"
 done
 $trial || [[ " ${chosen[*]}" != *' linux'* ]] || need dpkg-deb 'install dpkg, or name the targets of macOS alone'
+[[ -z $key ]] || need ssh-keygen "install OpenSSH's client, or leave --sign out"
 git rev-parse --git-dir >/dev/null 2>&1 || fail "$PWD is no checkout: packages are made of a commit"
 changes=$(git status --porcelain)
 $trial || [[ -z $changes ]] || fail "this checkout has changes, and packages are made of a commit: commit them, or git stash -u
@@ -213,7 +222,7 @@ debian() { # for an architecture
 		mkdir -p "$root/usr/share/man/man1"
 		manual "$program" | gzip -n -9 >"$root/usr/share/man/man1/$program.1.gz"
 	done
-	install -D -m 644 -t "$root/usr/lib/systemd/system" packaging/grapevine.service
+	install -D -m 644 -t "$root/usr/lib/systemd/system" packaging/grapevine{,-agent}.service
 	install -D -m 644 packaging/debian/grapevine.sysusers "$root/usr/lib/sysusers.d/grapevine.conf"
 	install -D -m 644 packaging/debian/lintian-overrides "$root/usr/share/lintian/overrides/grapevine"
 	(cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
@@ -230,6 +239,16 @@ debian() { # for an architecture
 	# One thread: with several the bytes would depend on how many there are. Level 6 takes six times as long, for a tenth less.
 	dpkg-deb --root-owner-group -Zxz -z1 --threads-max=1 --build "$root" "$work/made/grapevine_${version}_$1.deb" >/dev/null
 	made+=("grapevine_${version}_$1.deb")
+}
+
+# bills writes a CycloneDX bill of materials for each program of a target, from the list of modules in the program itself.
+bills() {
+	local program name
+	for program in peer lab; do
+		name=grapevine-$version-$1-$program.cdx.json
+		go run -trimpath "$bom_tool" bin -json -std -noserial -notimestamp -version "$version" -output "$work/made/$name" "$work/$1/$program"
+		made+=("$name")
+	done
 }
 
 mkdir "$work/made" # not in the checkout, which new files would change
@@ -250,8 +269,10 @@ for target in "${chosen[@]}"; do
 	fi
 	archive "$target"
 	if [[ $os == linux ]] && ! $trial; then debian "$arch"; fi
+	$trial || bills "$target"
 done
 (cd "$work/made" && sha256sum "${made[@]}" >"grapevine-$version.sha256")
+[[ -z $key ]] || ssh-keygen -q -Y sign -f "$key" -n grapevine-release "$work/made/grapevine-$version.sha256"
 mkdir -p "$dir"
 mv "$work"/made/* "$dir"
 cd "$dir"

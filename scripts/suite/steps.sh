@@ -37,7 +37,8 @@ format() {
 	}
 }
 
-vet() { go vet ./...; }
+# Peers need Unix, but the client has to compile for Windows too.
+vet() { go vet ./... && CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build ./client; }
 
 # staticcheck, and that whoever tells messages or effects apart (interfaces marked
 # sumtype:decl) knows all of them.
@@ -105,7 +106,10 @@ browser() {
 
 package() (
 	local code=0
-	scripts/package.sh --dir "$work/dist" --trial && cd "$work/dist" && sha256sum --check --quiet ./*.sha256 &&
+	ssh-keygen -q -t ed25519 -N '' -f "$work/publisher" && echo "publisher $(cat "$work/publisher.pub")" >"$work/allowed_signers" || return
+	scripts/package.sh --dir "$work/dist" --sign "$work/publisher" --trial && cd "$work/dist" || return
+	ssh-keygen -Y verify -f "$work/allowed_signers" -I publisher -n grapevine-release -s grapevine-*.sha256.sig <grapevine-*.sha256 || return
+	sha256sum --check --quiet ./*.sha256 &&
 		tar -xzf ./*.tar.gz && cd grapevine-*/ || return
 	ls docs/spec/README.md clients/js/{package.json,grapevine.js,commit.js,peers.js,sharing.js,window.js,types.d.ts} examples/{auditlog/auditlog,sqlite/mirror}.py \
 		clients/python/{pyproject.toml,grapevine/{__init__.py,_peers.py,_sharing.py,_window.py,py.typed}} >/dev/null || return

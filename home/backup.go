@@ -21,6 +21,7 @@ import (
 	"grapevine/durable"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/identity"
 	"grapevine/internal/home/outdir"
 	"grapevine/internal/text/errkind"
 	"grapevine/internal/text/textfile"
@@ -424,7 +425,7 @@ func (b *backup) writeTar(to io.Writer, m manifest) error {
 			return err
 		}
 	}
-	if err := errors.Join(w.addBytes(homefile.Genesis, b.peer.Genesis.Bytes()), w.addBytes(homefile.Key, encodeKey(b.peer.Key))); err != nil {
+	if err := errors.Join(w.addBytes(homefile.Genesis, b.peer.Genesis.Bytes()), w.addBytes(homefile.Key, identity.Encode(b.peer.Key))); err != nil {
 		return err
 	}
 	m.Files = w.sums

@@ -21,6 +21,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/admin/newhome"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/identity"
 	"grapevine/internal/text/errkind"
 	"grapevine/internal/text/suggest"
 	"grapevine/node"
@@ -54,12 +55,13 @@ func Create(dir string, key sig.Key, g *genesis.Genesis) error {
 }
 
 // Load returns a configuration with the key, the genesis and the directory of a home. It does not read config.toml, which has the
-// settings of peer start. If the directory has no key or no genesis, the error matches fs.ErrNotExist.
+// settings of peer start. If the directory has no key or no genesis, the error matches fs.ErrNotExist. If the home has only
+// the public key, the configuration serves backups and checks, but only peer start can run it.
 func Load(dir string) (node.Config, error) {
 	if _, err := os.Stat(filepath.Join(dir, homefile.Key)); errors.Is(err, fs.ErrNotExist) {
 		return node.Config{}, errkind.NotFoundf("%s is not the home of a peer, since it has no %s: restore the key if the file was deleted, or create a home with peer init --home", dir, homefile.Key)
 	}
-	key, err := sig.LoadKey(filepath.Join(dir, homefile.Key))
+	key, err := identity.Load(filepath.Join(dir, homefile.Key))
 	if err != nil {
 		return node.Config{}, err
 	}

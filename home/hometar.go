@@ -18,11 +18,10 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/identity"
 	"grapevine/internal/text/errkind"
-	"grapevine/internal/text/keytext"
 )
 
 // tarWriter writes home.tar, and notes the checksums of its files.
@@ -228,14 +227,11 @@ func checksumOf(r io.Reader) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// encodeKey returns the content of a key file, as sig.CreateKey writes it.
-func encodeKey(key sig.Key) []byte { return fmt.Appendf(nil, "%x\n", key.Seed()) }
-
 // peerIDOfKey returns the peer ID for the content of a key file, or a text that is no peer ID.
 func peerIDOfKey(raw []byte) string {
-	seed, err := keytext.Seed(raw)
+	public, err := identity.Public(raw)
 	if err != nil {
 		return "none"
 	}
-	return genesis.PeerID(sig.NewKey(seed).Public())
+	return genesis.PeerID(public)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"grapevine/internal/machine/signer"
 	"grapevine/mempool"
 )
 
@@ -36,7 +37,7 @@ func (n *Node) addMetrics() error {
 			func(s mempool.Stats) float64 { return s.Waited.Seconds() }),
 	)
 	n.apiRefusals = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "grapevine_api_refusals_total", Help: "API requests refused for their credentials, host or origin, by code: unauthenticated, permission_denied, resource_exhausted for guessing, unavailable.",
+		Name: "grapevine_api_refusals_total", Help: "API requests refused for their credentials, host or origin, or by the limit on streams, by code: unauthenticated, permission_denied, resource_exhausted for guessing and streams, unavailable.",
 	}, []string{"code"})
 	for _, code := range []string{"unauthenticated", "permission_denied", "resource_exhausted", "unavailable"} {
 		n.apiRefusals.WithLabelValues(code)
@@ -63,6 +64,7 @@ func (n *Node) healthMetrics() []prometheus.Collector {
 		gauge("grapevine_ready", "1 if the node is ready according to /readyz, else 0.", func() float64 { return oneIf(n.Ready() == nil) }),
 		gauge("grapevine_behind", "1 while this node does not keep up with the chain's proven height, else 0.",
 			func() float64 { return oneIf(n.driver.Progress().Behind) }),
+		signingTime{signer.Key(n.cfg.Key)},
 		gauge("grapevine_halted", "1 if this node appends no more blocks because the orderer broke the rules, else 0.",
 			func() float64 { return oneIf(n.halted.Load() != nil) }),
 		gauge("grapevine_last_block_timestamp_seconds", "Time of the chain's last block, by the orderer's clock; 0 in an empty chain.",
@@ -123,4 +125,17 @@ func (n *Node) certificateMetric() prometheus.Collector {
 		}
 		return 0
 	})
+}
+
+var signingTimeDesc = prometheus.NewDesc("grapevine_key_agent_signing_seconds",
+	"Time of the signatures by the key's agent, with the wait for their turn; none without an agent.", nil, nil)
+
+// signingTime is the collector of signingTimeDesc.
+type signingTime struct{ key signer.Key }
+
+func (signingTime) Describe(descs chan<- *prometheus.Desc) { descs <- signingTimeDesc }
+
+func (s signingTime) Collect(metrics chan<- prometheus.Metric) {
+	signatures, took := s.key.Usage()
+	metrics <- prometheus.MustNewConstSummary(signingTimeDesc, uint64(signatures), took.Seconds(), nil)
 }

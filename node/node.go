@@ -25,6 +25,7 @@ import (
 	"grapevine/internal/app/statesync"
 	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/machine/signer"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/ordering"
@@ -96,6 +97,9 @@ func New(cfg Config) (_ *Node, err error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
+	}
+	if !signer.Key(cfg.Key).CanSign() {
+		return nil, errors.New("the home has only the public key: run it with peer start, which signs through ssh-agent")
 	}
 
 	n := &Node{
@@ -265,6 +269,7 @@ func (n *Node) openHost() error {
 		SourceIP:     n.cfg.SourceIP,
 		Software:     n.cfg.Software,
 		Status:       func() (tip, base uint64) { return n.ledger.Tip().Height, n.ledger.Base() },
+		IsReady:      func() bool { return n.readyWithoutApp() == nil },
 		Describe:     n.fillMemberInfo,
 		Dir:          n.cfg.Dir,
 		MaxMembers:   n.cfg.MaxMembers,

@@ -12,6 +12,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/internal/machine/signer"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -253,7 +254,10 @@ func (l *link) handleControl(m wire.ControlMessage) bool {
 	case wire.Begin:
 		h.post(beginReceived{l})
 	case wire.Probe:
-		l.sendControl(h.probeReply(m.Rival))
+		wouldOccupySigner := signer.Key(h.cfg.Key).IsExternal() && !h.cfg.Network.admits(l.remote())
+		if !wouldOccupySigner {
+			l.sendControl(h.probeReply(m.Rival))
+		}
 	case wire.ProbeReply:
 		if !sig.Verify(l.key(), wire.DomainProbeReply, h.cfg.Network.ID, m.SignedBytes(), m.Signature) {
 			h.Charge(l.peer, Forged, "wrong signature on a probe reply")

@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/p2p/libp2phost"
 	"grapevine/p2p/wire"
 )
 
@@ -33,8 +34,7 @@ func keyOf(id peer.ID) (block.PublicKey, error) {
 
 // identity converts a private key to libp2p's type, and also returns the key's peer ID.
 func identity(k sig.Key) (crypto.PrivKey, peer.ID, error) {
-	seed, public := k.Seed(), k.Public()
-	private, err := crypto.UnmarshalEd25519PrivateKey(append(seed[:], public[:]...))
+	private, err := libp2phost.PrivateKey(k)
 	if err != nil {
 		return nil, "", fmt.Errorf("identity: %w", err)
 	}

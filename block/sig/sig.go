@@ -18,6 +18,7 @@ import (
 	"github.com/oasisprotocol/curve25519-voi/primitives/ed25519"
 
 	"grapevine/block"
+	"grapevine/internal/machine/signer"
 )
 
 var zip215 = &ed25519.Options{Verify: func() *ed25519.VerifyOptions {
@@ -27,10 +28,10 @@ var zip215 = &ed25519.Options{Verify: func() *ed25519.VerifyOptions {
 }()}
 
 // Key is a private key.
-type Key struct{ private ed25519.PrivateKey }
+type Key signer.Key
 
 // NewKey derives the key from a secret seed.
-func NewKey(seed [32]byte) Key { return Key{ed25519.NewKeyFromSeed(seed[:])} }
+func NewKey(seed [32]byte) Key { return Key(signer.FromSeed(seed)) }
 
 // Generate returns a new random key.
 func Generate() Key {
@@ -40,17 +41,17 @@ func Generate() Key {
 }
 
 // IsZero reports whether k is the zero value, which contains no key. All other methods need a key.
-func (k Key) IsZero() bool { return len(k.private) == 0 }
+func (k Key) IsZero() bool { return signer.Key(k).IsZero() }
 
 // Seed returns the secret seed. NewKey derives the same key from it.
-func (k Key) Seed() [32]byte { return [32]byte(k.private.Seed()) }
+func (k Key) Seed() [32]byte { return signer.Key(k).Seed() }
 
 // Public returns the public key.
-func (k Key) Public() block.PublicKey { return block.PublicKey(k.private[32:]) }
+func (k Key) Public() block.PublicKey { return signer.Key(k).Public() }
 
 // Sign signs content for one purpose in one network.
 func (k Key) Sign(d block.Domain, genesis block.ID, content []byte) block.Signature {
-	return block.Signature(ed25519.Sign(k.private, block.SigningBytes(nil, d, genesis, content)))
+	return signer.Key(k).Sign(block.SigningBytes(nil, d, genesis, content))
 }
 
 // SignTx returns a signed transaction with this key as its sender.

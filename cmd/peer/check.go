@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -114,6 +115,10 @@ func runChecks(cmd *cobra.Command, s *settings, home string) check.Lines {
 	if err != nil {
 		return check.Unusable(home, err)
 	}
+	agent, err := s.agentOf(home, cfg.Key, filepath.Join(home, keyFile))
+	if err != nil {
+		return check.Unusable(home, err)
+	}
 
 	for _, warning := range s.Ambiguous {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
@@ -124,7 +129,7 @@ func runChecks(cmd *cobra.Command, s *settings, home string) check.Lines {
 		fmt.Fprintln(cmd.ErrOrStderr(), "checking, which takes up to 30 s if peers do not answer")
 	}
 	redirectStandardLog(slog.New(slog.DiscardHandler))
-	return check.Run(cmd.Context(), check.Peer{Config: cfg, AppAddress: s.App, HasEmulatedLink: link != nil})
+	return check.Run(cmd.Context(), check.Peer{Config: cfg, AppAddress: s.App, Agent: agent, HasEmulatedLink: link != nil})
 }
 
 // table prints each remedy once, with a number by which later lines refer to it.

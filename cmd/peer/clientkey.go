@@ -10,18 +10,22 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/api/apipb"
+	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
 	"grapevine/internal/client/apicall"
+	"grapevine/internal/machine/signer"
+	"grapevine/internal/machine/sshagent"
 	"grapevine/internal/text/errkind"
+	"grapevine/internal/text/keytext"
 	"grapevine/testnet/local"
 )
 
 // keyFlag adds the flag --key, whose default can be set by an environment variable.
 func keyFlag(cmd *cobra.Command) *string {
 	path := "client.key"
-	cmd.Flags().Var(cli.Path(&path), "key", "file with the signing key, created on first use (GRAPEVINE_KEY)")
+	cmd.Flags().Var(cli.Path(&path), "key", "file with the signing key, created on first use, or with the public key of one in ssh-agent (GRAPEVINE_KEY)")
 	cli.DefaultFrom(cmd, "key", "GRAPEVINE_KEY")
 	return &path
 }
@@ -37,10 +41,30 @@ func loadClientKey(cmd *cobra.Command, path string, hasWriters func() bool) (sig
 	}
 
 	key, err := sig.LoadOrCreateKey(path)
+	if noSecret, needsAgent := errors.AsType[*keytext.NoSecret](err); needsAgent {
+		return clientKeyInAgent(cmd, path, noSecret.Public)
+	}
 	if err == nil && isMissing {
 		fmt.Fprintf(cmd.ErrOrStderr(), "created a new key in %s: the sender is %s\n", path, genesis.PeerID(key.Public()))
 	}
 	return key, err
+}
+
+// clientKeyInAgent returns a key that signs through the user's ssh-agent. A signature that fails ends the process.
+func clientKeyInAgent(cmd *cobra.Command, path string, public block.PublicKey) (sig.Key, error) {
+	agent, err := sshagent.OfUser(public)
+	if err != nil {
+		return sig.Key{}, errkind.Refusedf("key %s is a public key or has a passphrase, so ssh-agent must sign: %w", path, err)
+	}
+
+	return sig.Key(signer.External(public, func(message []byte) block.Signature {
+		signature, err := agent.Sign(message)
+		if err != nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s: key %s: %v; transactions that it has signed before may be committed\n", cmd.CommandPath(), path, err)
+			os.Exit(cli.ExitFailed)
+		}
+		return signature
+	})), nil
 }
 
 // testnetKeyHint returns the end of a sentence that names a writer's key, if a command connects to a testnet's peer.

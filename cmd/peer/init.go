@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/admin/newhome"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/identity"
 	"grapevine/internal/text/errkind"
 )
 
@@ -144,6 +146,9 @@ func (in *initialization) run(cmd *cobra.Command, _ []string) error {
 	}
 	key, err := loadOrCreateIdentity(&target, in.keyPath)
 	if err != nil {
+		return err
+	}
+	if _, err := in.settings.agentOf(in.home, key, cmp.Or(in.keyPath, "the home's key")); err != nil {
 		return err
 	}
 	g, administrator, err := in.define(cmd.ErrOrStderr(), key)
@@ -314,12 +319,13 @@ func loadOrCreateIdentity(home *newhome.Dir, path string) (sig.Key, error) {
 	case home.HasKey && path != "":
 		return sig.Key{}, cli.Refused(fmt.Errorf("home %s has an identity already, %s: leave --key %s out, or name another directory", home.Path, keyFile, path))
 	case home.HasKey:
-		return sig.LoadKey(filepath.Join(home.Path, keyFile))
+		return identity.Load(filepath.Join(home.Path, keyFile))
 	case path == "":
 		home.IsNewKey = true
 		return sig.Generate(), nil
 	}
-	return loadKey(path)
+	key, err := identity.Load(path)
+	return key, notFoundIfMissing(err)
 }
 
 // notFoundIfMissing gives the error of a missing file its exit code, and returns all others as they are.

@@ -22,7 +22,7 @@ import (
 )
 
 func keyCommand() *cobra.Command {
-	return cli.Group("key", "Create a peer's identity, or an administrator's key", "  peer key new --home bob", keyNewCommand(), keyShowCommand())
+	return cli.Group("key", "Create a peer's identity, or an administrator's key", "  peer key new --home bob", keyNewCommand(), keyShowCommand(), keyExportCommand())
 }
 
 // keyResult is the output of peer key new and peer key show.

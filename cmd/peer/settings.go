@@ -56,6 +56,7 @@ type settings struct {
 	PoolMaxPerSender    int
 	Keep                ledger.Keep
 	Seed                uint64
+	KeyAgent            string
 
 	// Ignored has the removed settings that were given.
 	Ignored []removedSetting
@@ -117,6 +118,7 @@ func (s *settings) table() []setting {
 		{"api_client_ca", cli.Path(&s.APIAccess.ClientCAFile), "PEM file with the certificates of API clients, or of their issuers"},
 		{"api_client_scopes", scopesValue{cli.List(&s.APIAccess.ClientScopes), &s.APIAccess.ClientScopes}, "scopes of client certificates by common name, such as billing=submit, ISSUER/billing=submit or *=read"},
 		{"api_origins", cli.List(&s.APIAccess.Origins), "origins of other web pages that may use the API, such as https://app.example.com; * allows all, and requires api_anonymous"},
+		{"key_agent", cli.Path(&s.KeyAgent), "socket of the ssh-agent that has this peer's private key, if identity.key is its public key; a relative path begins in the home"},
 		{"tags", tagsValue{cli.List(&s.Tags), &s.Tags}, "key-value pairs that this peer publishes to all members, such as name=alice,role=gateway; the name appears beside the peer ID"},
 		{"app", abciAddress{cli.Text(&s.App)}, "address of an ABCI application that executes the blocks, tcp://HOST:PORT or unix://PATH; empty for none"},
 		{"gateway", cli.Bool(&s.Gateway), "serve the part of CometBFT's RPC that wallets and command lines use, at the API's address; needs app"},

@@ -217,7 +217,7 @@ func testnetUp() *cobra.Command {
 
 // settingsOfTheTestnet are the settings that a testnet itself chooses for each peer.
 var settingsOfTheTestnet = []string{
-	"listen", "advertise", "bootstrap", "api", "api_public", "api_hosts", "api_tls_cert", "api_tls_key", "api_tokens", "log_format", "app",
+	"listen", "advertise", "bootstrap", "api", "api_public", "api_hosts", "api_tls_cert", "api_tls_key", "api_tokens", "log_format", "app", "key_agent",
 }
 
 // stopTimeout is how long peers may take to stop before they are killed, unless a flag says otherwise.

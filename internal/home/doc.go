@@ -2,6 +2,7 @@
 //
 //   - appgenesis: an application's genesis
 //   - founders: the orderers whose homes a deployment has made
+//   - identity: the peer's key, with or without its secret
 //   - origin: whether a home may be an old copy
 //   - outdir: the directory of a backup, an export or a restored home
 //   - witness: the proof that a key has never voted

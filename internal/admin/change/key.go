@@ -6,6 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/internal/machine/sshagent"
 	"grapevine/internal/text/errkind"
 	"grapevine/internal/text/keytext"
 )
@@ -14,7 +15,7 @@ import (
 type Key struct {
 	Key   sig.Key // zero if the agent signs
 	Path  string  // of the file with the private or the public key
-	agent *agentSigner
+	agent *sshagent.Agent
 }
 
 // LoadKey reads an administrator's key file. If the file has only the public key, or needs a passphrase, ssh-agent must have the key.
@@ -24,7 +25,7 @@ func LoadKey(path string) (Key, error) {
 	if !ok {
 		return Key{Key: key, Path: path}, err
 	}
-	agent, err := findAgentSigner(noSecret.Public)
+	agent, err := sshagent.OfUser(noSecret.Public)
 	if err != nil {
 		return Key{}, errkind.Refusedf("key %s is a public key or has a passphrase, so ssh-agent must sign: %w", path, err)
 	}
@@ -34,7 +35,7 @@ func LoadKey(path string) (Key, error) {
 // Public returns the public key.
 func (k Key) Public() block.PublicKey {
 	if k.agent != nil {
-		return k.agent.public
+		return k.agent.Public
 	}
 	return k.Key.Public()
 }
@@ -46,7 +47,7 @@ func (k Key) Sign(d block.Domain, network block.ID, content []byte) (block.Signa
 	}
 	signature, err := k.agent.Sign(block.SigningBytes(nil, d, network, content))
 	if err != nil {
-		return signature, fmt.Errorf("key %s: %w", k.Path, err)
+		return signature, fmt.Errorf("key %s: %w: confirm the request, and add the key without a destination constraint", k.Path, err)
 	}
 	return signature, nil
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/internal/machine/sshagent"
 	"grapevine/node"
 )
 
@@ -23,8 +24,9 @@ const (
 
 // Peer is what peer start would run.
 type Peer struct {
-	node.Config        // it must pass its Check
-	AppAddress  string // of an ABCI application; empty: none
+	node.Config                 // it must pass its Check
+	AppAddress  string          // of an ABCI application; empty: none
+	Agent       *sshagent.Agent // has the secret of the key; nil: the key has it
 
 	HasEmulatedLink bool // it is in a testnet whose peers answer only each other
 }
@@ -33,6 +35,15 @@ type Peer struct {
 func Run(ctx context.Context, p Peer) Lines {
 	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()
+
+	var agent Lines
+	if p.Agent != nil {
+		line, key := checkAgent(p.Agent)
+		if agent = (Lines{line}); key.IsZero() { // without it, the peer neither runs nor can connect
+			return slices.Concat(describeHome(p), agent)
+		}
+		p.Key = key
+	}
 
 	// A disk may hang, and a large ledger may take long. Neither must keep the network from being examined.
 	reading := begin(func() state { return readState(ctx, p) })
@@ -56,6 +67,7 @@ func Run(ctx context.Context, p Peer) Lines {
 
 	return slices.Concat(
 		describeHome(p),
+		agent,
 		reading.await(ctx, s).lines,
 		process.await(ctx, nil),
 		checkSettings(p, s),

@@ -14,6 +14,7 @@ import (
 	"grapevine/durable"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/identity"
 	"grapevine/internal/home/outdir"
 	"grapevine/internal/home/witness"
 	"grapevine/internal/text/errkind"
@@ -73,7 +74,7 @@ func Inspect(home string) (Dir, error) {
 
 // ownerText returns the ID of the peer that a home belongs to, in parentheses after a space. It returns "" if the key cannot be read.
 func ownerText(home string) string {
-	key, err := sig.LoadKey(filepath.Join(home, homefile.Key))
+	key, err := identity.Load(filepath.Join(home, homefile.Key))
 	if err != nil {
 		return ""
 	}
@@ -129,7 +130,7 @@ func (p Dir) writeFiles(dir string, key sig.Key, g *genesis.Genesis, config []by
 		name  string
 		write func(path string) error
 	}{
-		{homefile.Key, func(path string) error { return sig.CreateKey(path, key) }},
+		{homefile.Key, func(path string) error { return identity.Create(path, key) }},
 		{homefile.Witness, func(string) error { return witness.Write(dir, key.Public()) }},
 		{homefile.Lock, func(path string) error { return ordering.CreateLock(path, g.ID()) }},
 		{homefile.Config, func(path string) error {
@@ -192,7 +193,7 @@ func CreateIdentity(home string) (sig.Key, error) {
 	}
 	path := filepath.Join(p.Path, homefile.Key)
 	if p.HasKey {
-		key, err := sig.LoadKey(path)
+		key, err := identity.Load(path)
 		if err != nil {
 			return sig.Key{}, err
 		}

@@ -11,6 +11,7 @@ import (
 	"grapevine/durable"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/identity"
 	"grapevine/internal/home/outdir"
 	"grapevine/ordering"
 )
@@ -39,7 +40,7 @@ func FindUnused(home string) *Unused {
 		return nil
 	}
 
-	key, err := sig.LoadKey(filepath.Join(home, homefile.Key))
+	key, err := identity.Load(filepath.Join(home, homefile.Key))
 	if err != nil || (Dir{Path: home}).MayHaveVoted(key) {
 		return nil
 	}

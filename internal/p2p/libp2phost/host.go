@@ -53,15 +53,16 @@ type Config struct {
 	Source    net.IP                                     // source address of packets; used only with Packets
 }
 
-// Securities returns libp2p's two security transports for TCP: Noise and TLS.
+// Securities returns the security transports for TCP, in the order of preference: TLS and Noise. A key outside the process gets only
+// TLS. That signs one certificate, while Noise signs in each handshake, even a stranger's.
 func Securities(key crypto.PrivKey, muxer *yamux.Transport) ([]sec.SecureTransport, error) {
 	m := muxers(muxer)
-	n, err := noise.New(noise.ID, key, m)
-	if err != nil {
-		return nil, err
-	}
 	t, err := libp2ptls.New(libp2ptls.ID, key, m)
-	return []sec.SecureTransport{n, t}, err
+	if _, isExternal := key.(*externalKey); isExternal || err != nil {
+		return []sec.SecureTransport{t}, err
+	}
+	n, err := noise.New(noise.ID, key, m)
+	return []sec.SecureTransport{t, n}, err
 }
 
 // muxers returns the list of stream multiplexers, which has only the given one. Nil means libp2p's default.

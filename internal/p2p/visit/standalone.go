@@ -4,9 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
-	"slices"
 
-	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/protocol"
@@ -28,8 +26,7 @@ type Standalone struct {
 
 // NewStandalone returns a visitor that does not listen. The caller must close it.
 func NewStandalone(key sig.Key, id block.ID, checkHello func(wire.Hello) error) (*Standalone, error) {
-	seed, public := key.Seed(), key.Public()
-	private, err := crypto.UnmarshalEd25519PrivateKey(slices.Concat(seed[:], public[:]))
+	private, err := libp2phost.PrivateKey(key)
 	if err != nil {
 		return nil, err
 	}

@@ -31,8 +31,8 @@ func peer(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot()); count != 67 {
-		t.Errorf("%d commands: want the 67 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot()); count != 69 {
+		t.Errorf("%d commands: want the 69 that there are", count)
 	}
 	r := peer(t, "testnet", "load", "--help").Want(t, cli.ExitOK)
 	if !strings.Contains(r.Out, "Examples:") {

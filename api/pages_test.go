@@ -30,7 +30,7 @@ func TestPagesOfTheChain(t *testing.T) {
 	first := w.grow(w.tx("a"))
 	tx := w.tx("b")
 	second := w.grow(w.tx("c"), tx)
-	fact := `"fact":{"via":"push","from":"12D3KooWx","hop":3,"latency":52000000,"missing":4,"duplicates":0.05,"accepted":"1970-01-01T00:00:01.000000005Z","shards_in":9,"shards_from":5,"shards_vain":1024}`
+	fact := `"fact":{"via":"push","from":"12D3KooWx","hop":3,"latency":52000000,"missing":4,"duplicates":0.05,"accepted":"1970-01-01T00:00:01.000000005Z","shards_in":9,"shards_from":5,"shards_vain":1024,"waste":0.05}`
 	for _, path := range []string{"/v1/blocks/2", "/v1/blocks/tip", "/v1/blocks/" + second.ID().String()} {
 		status, body = w.get(path)
 		w.want(path, status, body, http.StatusOK, `{"header":{"id":"`+second.ID().String()+`"`, fact,

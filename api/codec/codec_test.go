@@ -24,7 +24,7 @@ func TestJSONWritesNumbersAndNames(t *testing.T) {
 		{"integers of 64 bits", &apipb.Tx{Nonce: math.MaxUint64, NonceText: "18446744073709551615", Expiry: 7, Payload: []byte("hi")},
 			`{"id":"","kind":0,"sender":"","nonce":18446744073709551615,"expiry":7,"payload":"aGk=","signature":"","nonce_text":"18446744073709551615"}`},
 		{"negative", &apipb.Fact{Latency: -5, Via: "push"},
-			`{"via":"push","from":"","hop":0,"latency":-5,"missing":0,"duplicates":0,"accepted":"","shards_in":0,"shards_from":0,"shards_vain":0}`},
+			`{"via":"push","from":"","hop":0,"latency":-5,"missing":0,"duplicates":0,"accepted":"","shards_in":0,"shards_from":0,"shards_vain":0,"waste":0}`},
 		{"digits in a string stay a string", &apipb.GetTxRequest{Id: "12345"}, `{"id":"12345"}`},
 		{"escapes", &apipb.TxVerdict{Reason: "\"a\\\" b\n,}]"},
 			`{"id":"","status":"","reason":"\"a\\\" b\n,}]","code":"","retry":false,"known_from":0,"height":0,"index":0,"execution":""}`},

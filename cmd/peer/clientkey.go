@@ -54,7 +54,7 @@ func loadClientKey(cmd *cobra.Command, path string, hasWriters func() bool) (sig
 func clientKeyInAgent(cmd *cobra.Command, path string, public block.PublicKey) (sig.Key, error) {
 	agent, err := sshagent.OfUser(public)
 	if err != nil {
-		return sig.Key{}, errkind.Refusedf("key %s is a public key or has a passphrase, so ssh-agent must sign: %w", path, err)
+		return sig.Key{}, fmt.Errorf("key %s is a public key or has a passphrase, so ssh-agent must sign: %w", path, err)
 	}
 
 	return sig.Key(signer.External(public, func(message []byte) block.Signature {

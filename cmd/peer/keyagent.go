@@ -18,7 +18,7 @@ import (
 func (s *settings) agentOf(home string, key sig.Key, name string) (*sshagent.Agent, error) {
 	switch isExternal := identity.IsExternal(key); {
 	case isExternal && s.KeyAgent == "":
-		return nil, cli.Usagef("%s is a public key: set key_agent to the socket of the ssh-agent that has the private key, or use the file with the private key", name)
+		return nil, fmt.Errorf("%s is a public key: set key_agent to the socket of the ssh-agent that has the private key, or use the file with the private key", name)
 	case !isExternal && s.KeyAgent != "":
 		return nil, cli.Usagef("key_agent is set, but %s is a private key: use its public key in OpenSSH's form, or remove the setting", name)
 	case !isExternal:

@@ -129,7 +129,7 @@ func TestHomeWithoutASecretIsMadeCheckedAndRestored(t *testing.T) {
 	agent := moveKeyIntoAgent(t, source)
 	public := filepath.Join(source, keyFile)
 
-	peer(t, "init", "--home", home, "--key", public).Want(t, cli.ExitUsage, "is a public key", "key_agent")
+	peer(t, "init", "--home", home, "--key", public).Want(t, cli.ExitFailed, "is a public key", "key_agent")
 	peer(t, "init", "--home", home, "--key-agent", agent.socket).Want(t, cli.ExitUsage, "is a private key")
 	peer(t, "key", "export", "--home", source, "--format", "pkcs8").Want(t, cli.ExitRefused, "no secret")
 	inited(t, "--home", home, "--key", public, "--key-agent", agent.socket, "--api", "off", "--listen", "/ip4/127.0.0.1/udp/0/quic-v1")
@@ -154,6 +154,6 @@ func TestWriterSignsThroughItsAgent(t *testing.T) {
 	agent := moveKeyIntoAgent(t, home)
 
 	submit := []string{"tx", "submit", "hello", "--wait", "--timeout", hang.String(), "--dir", n.dir, "--key", filepath.Join(home, keyFile)}
-	runWith(t, "SSH_AUTH_SOCK=", program.Command(t, submit...)).Want(t, cli.ExitRefused, "SSH_AUTH_SOCK is not set")
+	runWith(t, "SSH_AUTH_SOCK=", program.Command(t, submit...)).Want(t, cli.ExitFailed, "SSH_AUTH_SOCK is not set")
 	runWith(t, "SSH_AUTH_SOCK="+agent.socket, program.Command(t, submit...)).Want(t, cli.ExitOK)
 }

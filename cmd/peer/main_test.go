@@ -42,7 +42,7 @@ func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 
 func TestCommandsThatPrintDataDoSoAsJSON(t *testing.T) {
 	silent := map[string]bool{
-		"start": true, "testnet watch": true, "testnet logs": true, "event send": true,
+		"start": true, "testnet watch": true, "testnet logs": true, "event send": true, "key export": true,
 		"testnet kill": true, "testnet stop": true, "testnet start": true, "testnet pause": true, "testnet resume": true,
 	}
 	clitest.ForEachCommand(newRoot(), func(words []string, c *cobra.Command) {
@@ -145,7 +145,7 @@ func TestCompletion(t *testing.T) {
 		{"start --log-level ", "debug info warn error"},
 		{"block get --txs ", "none ids full"},
 		{"status -o ", "table json"},
-		{"key ", "new show"},
+		{"key ", "new show export"},
 	} {
 		r := peer(t, append([]string{"__complete"}, strings.Split(c.line, " ")...)...).Want(t, cli.ExitOK)
 		var got []string

@@ -53,6 +53,7 @@ var others = map[string][2]string{
 	"api_tls_cert":          {"a.crt", `"a.crt"`},
 	"api_tls_key":           {"a.key", `"a.key"`},
 	"api_tokens":            {"a.tokens", `"a.tokens"`},
+	"key_agent":             {"agent.sock", `"agent.sock"`},
 	"api_anonymous":         {"read", `"read"`},
 	"api_client_ca":         {"ca.crt", `"ca.crt"`},
 	"api_client_scopes":     {"a=submit,*=read", `["a=submit", "*=read"]`},

@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"log/slog"
+	"os"
 	"path/filepath"
 
 	"grapevine/block/sig"
@@ -11,6 +11,7 @@ import (
 	"grapevine/internal/home/identity"
 	"grapevine/internal/machine/signer"
 	"grapevine/internal/machine/sshagent"
+	"grapevine/node"
 )
 
 // agentOf returns the agent that has the secret of a home's key, or nil if the key file has it. It returns an error if the setting
@@ -32,20 +33,26 @@ func (s *settings) agentOf(home string, key sig.Key, name string) (*sshagent.Age
 	return &sshagent.Agent{Socket: socket, Public: key.Public(), Timeout: sshagent.AttemptTimeout}, nil
 }
 
-// awaitAgent returns a key that signs through an agent, as soon as the agent signs. If the agent fails later, the key logs why, and
-// calls exit.
-func awaitAgent(ctx context.Context, agent *sshagent.Agent, log *slog.Logger, exit func()) (sig.Key, error) {
-	log = log.With("key_agent", agent.Socket, "key", agent.Fingerprint())
-	s := &sshagent.Signer{Attempt: agent.Sign, Fail: func(err error) {
+// useAgent lets a node sign through its agent, if it has one. It returns when the agent signs, or ctx is done. If the agent fails later,
+// the node logs why, and the process exits.
+func (s *settings) useAgent(ctx context.Context, cfg *node.Config, flushLog func()) error {
+	agent, err := s.agentOf(cfg.Dir, cfg.Key, filepath.Join(cfg.Dir, keyFile))
+	if agent == nil {
+		return err
+	}
+
+	log := cfg.Logger.With("key_agent", agent.Socket, "key", agent.Fingerprint())
+	through := &sshagent.Signer{Attempt: agent.Sign, Fail: func(err error) {
 		log.Error("the key's agent does not sign, and the node ends", "err", err, "after", sshagent.Patience,
 			"remedy", "restart the agent, add the key with ssh-add, and start the peer")
-		exit()
+		flushLog()
+		os.Exit(cli.ExitFailed)
 	}}
+	cfg.Key = sig.Key(signer.External(agent.Public, through.Sign))
 
-	err := s.Await(ctx, func(err error) { log.Warn("waiting for the key's agent", "err", err) })
-	if err != nil {
-		return sig.Key{}, fmt.Errorf("waiting for the agent at %s: %w", agent.Socket, err)
+	isStopped := through.Await(ctx, func(err error) { log.Warn("waiting for the key's agent", "err", err) }) != nil
+	if !isStopped {
+		log.Info("the key's agent signs")
 	}
-	log.Info("the key's agent signs")
-	return sig.Key(signer.External(agent.Public, s.Sign)), nil
+	return nil
 }

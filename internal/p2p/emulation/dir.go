@@ -143,7 +143,7 @@ func (d Dir) Change(ctx context.Context, edit func(*Table), paused ...int) (*Tab
 			continue
 		}
 		err := d.awaitRevision(following, i, t.Revision)
-		if err != nil && ctx.Err() != nil {
+		if isInterrupted := errors.Is(ctx.Err(), context.Canceled); err != nil && isInterrupted {
 			return nil, fmt.Errorf("%w: the links are changed, and the peers follow them in a moment", context.Cause(ctx))
 		}
 		if err != nil {

@@ -69,10 +69,16 @@ func TestChangeWaitsOnlyForRunningPeers(t *testing.T) {
 	sockets[1].stop() // as if its process were suspended
 	sockets[1].running.Wait()
 
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
+	ended, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
 	if _, err := d.Change(ended, func(*Table) {}); err == nil || !strings.Contains(err.Error(), "peer 1 does not follow") {
 		t.Errorf("%v, want an error that names peer 1", err)
+	}
+
+	interrupted, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	if _, err := d.Change(interrupted, func(*Table) {}); err == nil || strings.Contains(err.Error(), "peer 1") {
+		t.Errorf("%v, want an error that blames no peer", err)
 	}
 }
 

@@ -36,7 +36,7 @@ var guards = []struct {
 	{"github.com/BurntSushi", "cmd/peer internal/lab/cometbft testnet/scenario", "config files exist in the command line alone; a scenario and the settings of CometBFT are files too"},
 	{"github.com/anishathalye/porcupine", "internal/lab/history examples/kvstore", "the checker belongs to the laboratory, and to the example's tests"},
 	{"gonum.org", "testnet/plot", "one package draws"},
-	{"golang.org/x/crypto/ssh", "internal/text/keytext internal/admin/change internal/admin/recovery cmd/peer", "Grapevine reads OpenSSH's keys and uses its agent, and speaks no SSH"},
+	{"golang.org/x/crypto/ssh", "internal/text/keytext internal/machine/sshagent internal/admin/recovery cmd/peer", "Grapevine reads OpenSSH's keys and uses its agent, and speaks no SSH"},
 	{"golang.org/x/term", "cmd/internal/cli", "terminals exist in the command line alone"},
 	{"github.com/stretchr", "", "tests compare with if, and say what they got and wanted"},
 }

@@ -150,7 +150,7 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return refuse("whose peers have their settings in their config.toml", strings.Join(asFlags(fixed.Settings), " "))
 	}
 
-	if err := n.changeSettings(n.All(), cfg.Settings); err != nil {
+	if err := n.changeSettings(cfg.Settings); err != nil {
 		return nil, err
 	}
 	if cfg.App == "" {
@@ -298,14 +298,6 @@ func Down(dir string, patience time.Duration) ([]Stopped, error) {
 
 // stop stops peers, as Down does. After an error with one peer it continues with the others.
 func (n *Network) stop(peers []int, patience time.Duration) ([]Stopped, error) {
-	running := slices.DeleteFunc(slices.Clone(peers), func(i int) bool { return n.checkRunning(n.Peers[i]) != nil })
-	recordErr := n.record(actionlog.Stop, running...)
-	stopped, err := n.terminate(peers, patience)
-	return stopped, errors.Join(recordErr, err)
-}
-
-// terminate is stop without recording an action, unless a peer has to be killed.
-func (n *Network) terminate(peers []int, patience time.Duration) ([]Stopped, error) {
 	stopped := make([]Stopped, len(peers))
 	var running []int
 	var errs []error
@@ -320,7 +312,7 @@ func (n *Network) terminate(peers []int, patience time.Duration) ([]Stopped, err
 	}
 
 	// A paused peer handles SIGTERM only after SIGCONT.
-	errs = append(errs, n.signal(running, syscall.SIGTERM), n.signal(running, syscall.SIGCONT))
+	errs = append(errs, n.record(actionlog.Stop, running...), n.signal(running, syscall.SIGTERM), n.signal(running, syscall.SIGCONT))
 
 	deadline := time.Now().Add(patience)
 	for at, i := range peers {

@@ -23,6 +23,7 @@ const (
 
 // backlog has the transactions that are being sent again. They share their bytes with the pool. Committed ones are removed lazily.
 type backlog struct {
+	begunAt   time.Time
 	waitUntil time.Time   // see meshWait; zero: it does not wait
 	unsent    []*block.Tx // in order of arrival
 	later     []*block.Tx // submitted meanwhile; they would only wait for their predecessors in other pools
@@ -60,7 +61,8 @@ func (c *Core) beginBacklog(now time.Time, pending []*block.Tx) {
 
 	b.unsent = c.queueUrgent(pending)
 	if len(b.unsent) > 0 {
-		b.waitUntil = now.Add(meshWait)
+		b.begunAt, b.waitUntil = now, now.Add(meshWait)
+		c.shortenMeshWait(now)
 	}
 }
 
@@ -91,14 +93,20 @@ func (c *Core) queueUrgent(list []*block.Tx) (payloads []*block.Tx) {
 	return payloads
 }
 
-// awaitsMesh reports whether the backlog waits for more neighbours, so that it needs no copy for each orderer. A peer that was cut
-// off has forgotten the members, and cannot tell whether they are enough for slices.
+// awaitsMesh reports whether the backlog waits for more neighbours, so that it needs no copy for each orderer.
 func (c *Core) awaitsMesh(now time.Time) bool {
-	if !now.Before(c.backlog.waitUntil) || !c.fullMesh() || len(c.table.orderers) == 1 {
-		return false
-	}
+	return now.Before(c.backlog.waitUntil) && c.fullMesh() && len(c.table.orderers) > 1
+}
+
+// shortenMeshWait ends that wait early once all orderers are neighbours, and slices are possible. A peer that was cut off has forgotten the
+// other members, so they get as much time again as the orderers have taken. One that misses the first slices needs the blocks as shards,
+// which this peer's uplink would have to relay.
+func (c *Core) shortenMeshWait(now time.Time) {
+	b := &c.backlog
 	isMissing := func(d destination) bool { return d.id != c.cfg.Self && c.table.byID[d.id] == nil }
-	return !c.canSlice() || slices.ContainsFunc(c.table.orderers, isMissing)
+	if c.awaitsMesh(now) && c.canSlice() && !slices.ContainsFunc(c.table.orderers, isMissing) {
+		b.waitUntil = deadline.Earliest(b.waitUntil, now.Add(now.Sub(b.begunAt)))
+	}
 }
 
 // backlogHasRoom reports whether both the batcher and the window take more of the backlog.
@@ -116,6 +124,7 @@ func (c *Core) backlogHasRoom() bool {
 // feedBacklog passes as much of the backlog to the batcher as may leave next.
 func (c *Core) feedBacklog(now time.Time) {
 	b := &c.backlog
+	c.shortenMeshWait(now)
 	if len(b.unsent) == 0 || c.awaitsMesh(now) {
 		return
 	}

@@ -2,6 +2,7 @@ package txroute
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,6 +76,7 @@ func TestBacklogLeavesOnceAsSlices(t *testing.T) {
 		}
 		copies += o.run(50 * ms)
 	}
+	copies += o.run(meshWait / 2)
 
 	for range count {
 		if o.listsTxs(false) {
@@ -85,6 +87,20 @@ func TestBacklogLeavesOnceAsSlices(t *testing.T) {
 	}
 	if sliced := o.Stats().Sliced; sliced != count || copies > 0 || !o.listsTxs(true) {
 		t.Errorf("%d are sliced and %d copied; pools are compared again: %v", sliced, copies, o.listsTxs(true))
+	}
+}
+
+func TestBacklogGivesOtherMembersAsLongAsTheOrderersHaveTaken(t *testing.T) {
+	o := newCutOffOrigin(20)
+	o.connect(strings.ReplaceAll(meshNeighbours, "B", ""))
+	o.run(200 * ms)
+	o.connect("B")
+
+	if o.run(150 * ms); o.Stats().Sliced > 0 {
+		t.Error("the backlog leaves before members that are as far away can have connected")
+	}
+	if o.run(100 * ms); o.Stats().Sliced == 0 {
+		t.Error("the backlog still waits")
 	}
 }
 

@@ -330,7 +330,10 @@ func (h *Host) applyMembership(now time.Time) error {
 			h.table.setDead(PeerIDFromKey(e.Key), e.State == membership.Dead)
 			h.memberLog.add(now, h.log, e, h.members.Size())
 		case membership.Joined:
-			h.memberLog.joined(now, h.log, e, h.members.Size())
+			isStored := func(c membership.Contact) bool { return c.Key == e.Key }
+			if !slices.ContainsFunc(contactsOf(h.lastNeighbours), isStored) { // else only this peer's restart has made it new
+				h.memberLog.joined(now, h.log, e, h.members.Size())
+			}
 		case membership.Equivocation:
 			h.log.Warn("member signs two records under one version", "peer", PeerIDFromKey(e.Key))
 		case membership.EventReceived:

@@ -22,8 +22,8 @@ func testnetAdd() *cobra.Command {
 		Short:      "Add a new peer, which joins through one member",
 		Long: `Add a new peer to a running testnet. It gets the next number, and the genesis, the settings
 and the address of one member. It learns of the others by gossip, and fetches the chain.
-The command exits when the peer has done both, and an interrupt before that removes the peer
-again. The peer is no orderer.
+The command exits when the peer has done both. The peer is no orderer. An interrupt leaves
+either no peer or one that runs, and says which.
 
 With emulated links, it gets the link of peer testnet up, on the member's side of a
 partition.`,

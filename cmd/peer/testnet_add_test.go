@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,8 +15,8 @@ import (
 	"grapevine/testnet/local"
 )
 
-// beginAdd starts peer testnet add, and returns with the newcomer's process, and with a function that interrupts the command.
-func (n testnet) beginAdd(t *testing.T) (pid int, interrupt func() string) {
+// beginAdd starts peer testnet add, and returns when the newcomer runs, with a function that interrupts the command.
+func (n testnet) beginAdd(t *testing.T) (interrupt func() string) {
 	before := len(testkit.Must(local.Open(n.dir)).Peers)
 	add := program.Command(t, n.args("add", "--timeout", hang.String())...)
 	said := &testkit.Buffer{}
@@ -24,11 +25,10 @@ func (n testnet) beginAdd(t *testing.T) (pid int, interrupt func() string) {
 
 	clitest.Eventually(t, func() bool {
 		peers := testkit.Must(local.Open(n.dir)).Peers
-		pid = peers[len(peers)-1].Process.PID
-		return len(peers) > before && pid != 0
+		return len(peers) > before && peers[before].Process.PID != 0
 	}, "no peer was started: %s", said)
 
-	return pid, func() string {
+	return func() string {
 		testkit.NoError(t, add.Process.Signal(os.Interrupt))
 		if _, hasFailed := add.Wait().(*exec.ExitError); !hasFailed {
 			t.Fatalf("the interrupted command has succeeded: %s", said)
@@ -44,38 +44,34 @@ func (n testnet) files(t *testing.T) string {
 	return strings.Join(names, "\n") + "\n" + string(testkit.Must(os.ReadFile(filepath.Join(n.dir, "testnet-actions.log"))))
 }
 
-func TestInterruptedAddLeavesNothingBehind(t *testing.T) {
+func TestAddThatIsInterruptedEarlyLeavesNothingBehind(t *testing.T) {
 	testkit.Slow(t)
-	timeout := " --timeout=" + hang.String()
 	n := newTestnet(t, 1, "--latency", "1ms")
-	n.prints(t, "link --latency 10s") // the newcomer never gets ready
 	before := n.files(t)
 
-	pid, interrupt := n.beginAdd(t)
-	if said := interrupt(); said != "peer testnet add: interrupted: no peer was added\n" {
-		t.Errorf("the command says %q", said)
+	interrupted, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	if _, err := local.Add(interrupted, n.dir, 0, nil, hang); err == nil || err.Error() != "interrupted: no peer was added" {
+		t.Errorf("the error is %v", err)
 	}
-	clitest.CheckExited(t, []int{pid})
-	if after := n.files(t); after != before {
+	if after := n.files(t); after != before || len(testkit.Must(local.Open(n.dir)).Peers) != 1 {
 		t.Errorf("the testnet had\n%s\nand has\n%s", before, after)
 	}
-
-	n.prints(t, "heal")
-	n.prints(t, "down")
-	n.prints(t, "up"+timeout, "1 peer is up")
-	n.submitTo(t, 0, "the orderer is alone again")
-	n.prints(t, "add"+timeout, "peer 1 was added")
 }
 
-func TestCommandsWorkWhileAddWaitsAndItsPeerThenStays(t *testing.T) {
+func TestCommandsWorkWhileAddWaitsAndAnInterruptLeavesARunningPeer(t *testing.T) {
 	testkit.Slow(t)
 	n := newTestnet(t, 2, "--latency", "1ms")
-	n.prints(t, "link 0 1 --latency 10s")
+	n.prints(t, "link 0 1 --latency 10s") // the newcomer never gets ready
 
-	_, interrupt := n.beginAdd(t)
+	interrupt := n.beginAdd(t)
 	isKilled := func() bool { return n.do(t, "kill", "1").Code == cli.ExitOK } // add saves the process just before it unlocks
 	clitest.Eventually(t, isKilled, "kill is refused while add waits")
-	if said := interrupt(); !strings.Contains(said, "peer 2 stays in the testnet") {
+	if said := interrupt(); !strings.Contains(said, "peer 2 was added, and continues to join") {
 		t.Errorf("the command says %q", said)
+	}
+
+	if isRunning := testkit.Must(testkit.Must(local.Open(n.dir)).Peers[2].Process.Running()); !isRunning {
+		t.Error("the newcomer does not run")
 	}
 }

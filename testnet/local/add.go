@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,29 +23,27 @@ import (
 )
 
 // Add gives the network in dir a new peer, which knows only the address of one running member. Its settings have the form of
-// Config.Settings. Add returns when the peer is ready, has the chain, and knows the running peers. If that takes longer than patience,
-// the peer stays in the network. If ctx is cancelled, the peer is removed again, unless other commands have used the network meanwhile.
+// Config.Settings. Add returns when the peer is ready, has the chain, and knows the running peers.
+//
+// The end of ctx leaves either no peer, or one that runs. A peer that has started stays, also if patience ends: it may have acknowledged
+// transactions, and the members know it.
 func Add(ctx context.Context, dir string, member int, settings map[string]string, patience time.Duration) (Peer, error) {
 	var joined *Network
 	var started *Started
-	var before, after usage
 	err := changePeers(dir, []int{member}, (*Network).checkActive, func(n *Network) (err error) {
 		i := len(n.Peers)
-		if err := n.createNewcomer(n.Peers[member], settings); err != nil {
+		if err := n.createNewcomer(ctx, n.Peers[member], settings); err != nil {
 			n.Peers = n.Peers[:i]
 			return err
 		}
 		n.Added++
-		before = n.usage()
 
-		// This takes a moment. An interrupt waits for its end, so that there is only one state to undo.
-		started, err = n.startNewcomer(context.WithoutCancel(ctx), n.Peers[i], member)
-		joined, after = n, n.usage()
+		joined = n
+		started, err = n.startNewcomer(context.WithoutCancel(ctx), n.Peers[i], member) // it takes a moment
 		return err
 	})
-	isCancelled := func() bool { return errors.Is(ctx.Err(), context.Canceled) }
-	if joined == nil && isCancelled() { // Ctrl-C also ends peer init
-		return Peer{}, errAddInterrupted
+	if joined == nil && ctx.Err() != nil { // Ctrl-C also ends peer init
+		return Peer{}, errors.New("interrupted: no peer was added")
 	}
 	if err != nil {
 		return Peer{}, err
@@ -55,63 +54,14 @@ func Add(ctx context.Context, dir string, member int, settings map[string]string
 		return len(slices.DeleteFunc(joined.All(), func(i int) bool { return joined.checkActive(joined.Peers[i]) != nil }))
 	}
 	err = joined.awaitCaughtUp(ctx, []*Started{started}, active, patience)
-	if err != nil && isCancelled() {
-		return Peer{}, undoAdd(dir, started.Peer, before, after)
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("interrupted: %s was added, and continues to join; peer testnet status --dir %s shows its state", started.Peer.Name(), suggest.Quote(dir))
 	}
 	return started.Peer, err
 }
 
-var errAddInterrupted = errors.New("interrupted: no peer was added")
-
-// usage changes with each command that acts on a network, or has a transaction acknowledged.
-type usage struct{ actionBytes, acknowledgedBytes int64 }
-
-func (n *Network) usage() usage {
-	return usage{fileSize(filepath.Join(n.dir, actionlog.File)), fileSize(n.AcknowledgedPath())}
-}
-
-// undoAdd removes a newcomer, and returns the error of the interrupted Add. Before and after are the usage around the peer's start. A peer
-// that other commands may have used since then stays.
-func undoAdd(dir string, p Peer, before, after usage) error {
-	err := change(dir, func(n *Network) error {
-		if n.usage() != after {
-			return errors.New("other commands have used the testnet meanwhile")
-		}
-		if err := n.removeNewcomer(); err != nil {
-			return err
-		}
-		return os.Truncate(filepath.Join(dir, actionlog.File), before.actionBytes)
-	})
-	if err != nil {
-		return fmt.Errorf("interrupted: %s stays in the testnet, and peer testnet status --dir %s shows its state: %w", p.Name(), suggest.Quote(dir), err)
-	}
-	return errAddInterrupted
-}
-
-// removeNewcomer undoes createNewcomer and startNewcomer. The peer stops cleanly, so that no member waits for it.
-func (n *Network) removeNewcomer() error {
-	p := n.Peers[len(n.Peers)-1]
-	if _, err := n.terminate([]int{p.Index}, killPatience); err != nil {
-		return err
-	}
-	if err := emulation.Dir(n.dir).RemoveLast(); err != nil && !errors.Is(err, emulation.ErrNoLinks) {
-		return err
-	}
-	n.Peers = n.Peers[:p.Index]
-	n.Added--
-
-	errs := []error{os.RemoveAll(p.Home)}
-	if n.AppCommand != "" {
-		errs = append(errs, os.RemoveAll(p.App.Dir), os.RemoveAll(p.App.Log()))
-	}
-	if isAlone := len(n.Peers) == 1; isAlone {
-		errs = append(errs, setKey(filepath.Join(n.Peers[0].Home, homefile.Config), "alone", "true"))
-	}
-	return errors.Join(errs...)
-}
-
 // createNewcomer appends a peer, and makes its home. After an error there is no such home.
-func (n *Network) createNewcomer(member Peer, given map[string]string) error {
+func (n *Network) createNewcomer(ctx context.Context, member Peer, given map[string]string) error {
 	if len(n.Peers) >= MaxPeers {
 		return errkind.Refusedf("the testnet has %d peers, and can have no more", len(n.Peers))
 	}
@@ -127,7 +77,7 @@ func (n *Network) createNewcomer(member Peer, given map[string]string) error {
 
 	settings := n.settings(p.Index, Config{Settings: given})
 	settings["bootstrap"] = member.Listen[0] + "/p2p/" + member.ID
-	if err := n.makeHomeLike(member, p, key, settings); err != nil {
+	if err := cmp.Or(n.makeHomeLike(member, p, key, settings), context.Cause(ctx)); err != nil {
 		return errors.Join(err, os.RemoveAll(p.Home))
 	}
 	return nil

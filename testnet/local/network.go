@@ -150,7 +150,7 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return refuse("whose peers have their settings in their config.toml", strings.Join(asFlags(fixed.Settings), " "))
 	}
 
-	if err := n.changeSettings(cfg.Settings); err != nil {
+	if err := n.changeSettings(n.All(), cfg.Settings); err != nil {
 		return nil, err
 	}
 	if cfg.App == "" {

@@ -120,15 +120,6 @@ func (d Dir) Add(ctx context.Context, id, listen string, member int, paused []in
 	}, paused...)
 }
 
-// RemoveLast undoes Add for a peer that does not run. The others follow soon.
-func (d Dir) RemoveLast() error {
-	t, err := d.update(func(t *Table) { t.Peers = t.Peers[:len(t.Peers)-1] })
-	if err != nil {
-		return err
-	}
-	return os.RemoveAll(d.path(stateFile(len(t.Peers))))
-}
-
 // Change edits the table, and returns it when every running peer follows it. The paused peers follow when they continue.
 func (d Dir) Change(ctx context.Context, edit func(*Table), paused ...int) (*Table, error) {
 	t, err := d.update(edit)

@@ -226,8 +226,9 @@ func (r *Run) Part(b *Block, peer int) Part {
 	}
 
 	isSender := log.ID != "" && slices.ContainsFunc(b.Facts, func(f report.Fact) bool { return f.From == log.ID })
-	p.Has = b.IsBy(peer) || isSender || log.Height >= b.Height
 	p.Unknown = log.whyUnlogged(b.Height)
+	hasPassed := log.Height >= b.Height && p.Unknown != Snapshot
+	p.Has = b.IsBy(peer) || isSender || hasPassed
 	return p
 }
 

@@ -145,3 +145,10 @@ func TestANewcomerIsKnownByAnyOfItsMarks(t *testing.T) {
 		}
 	}
 }
+
+func TestPeerThatBeganAtASnapshotLacksEarlierBlocks(t *testing.T) {
+	r := readOnePeer(t, map[string]string{"peer.log": line(1, "beginning the chain at a snapshot", `"height":7`) + accepted(8)})
+	if part := r.Part(&Block{Height: 3}, 0); part.Has || part.Unknown != Snapshot {
+		t.Errorf("its part in block 3 is %+v", part)
+	}
+}

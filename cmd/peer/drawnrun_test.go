@@ -63,7 +63,14 @@ func (r *drawnRun) peers() []local.Peer { return testkit.Must(local.Open(r.dir))
 // must runs a command of peer testnet, and returns its output.
 func (r *drawnRun) must(args ...any) string {
 	r.t.Helper()
-	words := strings.Fields(fmt.Sprintln(args...))
+	var words []string
+	for _, arg := range args {
+		if text := fmt.Sprint(arg); filepath.IsAbs(text) { // it may have spaces
+			words = append(words, text)
+		} else {
+			words = append(words, strings.Fields(text)...)
+		}
+	}
 	if words[0] != "story" {
 		r.t.Log(time.Now().Format(time.TimeOnly), words)
 	}

@@ -387,5 +387,7 @@ func TestRemoveLeavesAKeyThatTheTestnetHasAdopted(t *testing.T) {
 func TestMissingKeyLeadsToThatOfATestnetsWriter(t *testing.T) {
 	testkit.Slow(t)
 	n := newTestnet(t, 1, "--writers", "3")
-	peerIn(t, t.TempDir(), "tx submit hello --dir "+n.dir).Want(t, cli.ExitRefused, filepath.Join(n.dir, "client.key"))
+	submit := program.Command(t, "tx", "submit", "hello", "--dir", n.dir)
+	submit.Dir = t.TempDir()
+	clitest.Run(t, submit).Want(t, cli.ExitRefused, filepath.Join(n.dir, "client.key"))
 }

@@ -256,7 +256,8 @@ func (h *Host) neighboursToSave(lastSelected []peer.AddrInfo, goesOnWithoutAbsen
 			continue
 		}
 		state := h.Member(wire.PeerID(info.ID.String())).State
-		isAbsent := state == "" || state == membership.Tentative.String()
+		isExpected := !h.cfg.Network.rules().Permissioned && h.cfg.Network.admits(info.ID) // others are only dialled, which delays nobody
+		isAbsent := isExpected && (state == "" || state == membership.Tentative.String())
 		isDeparted := state == membership.Dead.String() || state == membership.Left.String() || isAbsent && goesOnWithoutAbsent
 		hasCurrentView := len(links) > 0 // without neighbours, the states are outdated
 		isSelected := slices.ContainsFunc(out, func(i peer.AddrInfo) bool { return i.ID == info.ID })

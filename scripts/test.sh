@@ -19,7 +19,7 @@ Without arguments it runs the quick steps, which need only Go and take a few min
   modules    go.mod and go.sum are tidy
   vet        go vet
   lint       staticcheck; no switch over messages or effects forgets one
-  scripting  the linters and type checkers of Python and JavaScript
+  scripting  the linters and type checkers of Python and JavaScript, and ShellCheck
   race       the slow tests; where a package is concurrent, all ordinary ones with the race detector
   large      the tests named TestLarge…, without it
   soak       the tests named TestSoak…, except the campaigns of scripts/soak.sh
@@ -29,9 +29,9 @@ Without arguments it runs the quick steps, which need only Go and take a few min
   package    this platform's archive, unpacked outside the checkout, commits a transaction
 
 Those need Git, a C compiler, Python with cryptography, Node, npm, micromamba, OpenSSL, OpenSSH,
-curl, jq and Chromium, and a few tests need root. What cannot run is skipped, and named at the
-end. If CI is set, that is a failure. On Debian, .ci/run installs the packages. On macOS, the
-steps browser and package need GNU's tar and coreutils.
+curl, jq, ShellCheck and Chromium, and a few tests need root. What cannot run is skipped, and named
+at the end. If CI is set, that is a failure. On Debian, .ci/run installs the packages. On macOS,
+the steps browser and package need GNU's tar and coreutils.
 
 --changed runs what your changes affect: all tests of the edited packages, the quick tests of
 the packages that use them, and the steps that check such files. It takes the uncommitted

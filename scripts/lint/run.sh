@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the linters on Python and JavaScript, and the type checkers on what is no test. It installs the pinned tools into the
-# user's cache, with micromamba and npm. Without one of these it skips that language, and exits with 77.
+# Runs the linters on Python, JavaScript and shell scripts, and the type checkers on what is no test. It installs the pinned tools into the
+# user's cache, with micromamba and npm. ShellCheck must be on the PATH. Without one of these it skips that language, and exits with 77.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit
 
@@ -13,6 +13,12 @@ tests=(':!*.test.js' ':!cmd/peer/testdata/pages.mjs' ':!*.test.mjs' ':!*/test_*.
 # These files of the web page have no complete types, so only eslint checks them. Any other file is type-checked.
 untyped_modules='^web/(browser/testdata/grid|testdata/(arrivals|modules)|files/(application|block|blocks|cells|compare|dom|format|grid|gridcanvas|gridframe'
 untyped_modules+='|key|live|main|model|network|pages|peers|replay|search|token|transaction|tree|tx|views))[.]m?js'
+
+# These scripts are older than the use of ShellCheck, and have findings. Any other script is checked.
+unchecked_scripts=(':!packaging/test.sh' ':!scripts/'{companies,demo,lint/run,soak,test}.sh)
+
+# The scripts that test the manual are fragments. They have no shebang, and share variables with their runner and with the pages' commands.
+fragments=cmd/internal/manualtest/testdata/
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/grapevine
 mkdir -p "$cache" || exit
@@ -60,8 +66,28 @@ javascript() {
 	return $failed
 }
 
+# Lists the scripts, also those that only their shebang identifies.
+shell_scripts() {
+	local file
+	files . "${unchecked_scripts[@]}" ":!$fragments" | while IFS= read -r -d '' file; do
+		case ${file##*/} in
+		*.sh) printf '%s\0' "$file" ;;
+		*.*) ;;
+		*) if head -n 1 -- "$file" | grep -qE '^#!.*[/ ](ba)?sh( |$)'; then printf '%s\0' "$file"; fi ;;
+		esac
+	done
+}
+
+shell() {
+	local failed=0
+	command -v shellcheck >/dev/null || { echo 'there is no shellcheck' && return 77; }
+	shell_scripts | xargs -0 shellcheck --external-sources || failed=1
+	files "$fragments*.sh" | xargs -0 shellcheck --shell bash --severity warning --exclude SC2034,SC2154 || failed=1
+	return $failed
+}
+
 result=0
-for language in python javascript; do
+for language in python javascript shell; do
 	$language
 	case $? in
 	0) ;;

@@ -98,7 +98,7 @@ func stepsFor(file string) []string {
 		steps = []string{"generated"}
 	case ".mod", ".sum":
 		steps = []string{"modules"}
-	case ".py", ".js", ".mjs", ".cjs":
+	case ".py", ".js", ".mjs", ".cjs", ".sh":
 		steps = []string{"scripting"}
 	}
 

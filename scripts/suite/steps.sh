@@ -47,7 +47,7 @@ lint() { go run honnef.co/go/tools/cmd/staticcheck ./... && go run github.com/al
 scripting() {
 	scripts/lint/run.sh
 	local code=$?
-	((code != skipped)) || skip 'a part of the step scripting: it needs npm and micromamba'
+	((code != skipped)) || skip 'a part of the step scripting: it needs npm, micromamba and ShellCheck'
 	return $code
 }
 

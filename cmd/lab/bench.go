@@ -33,7 +33,8 @@ least number of seeds of a scenario, and --jobs defaults to the number of proces
 
 With --throughput the command measures something else: how many transactions a second four
 real peers of this source commit, and four validators of CometBFT with its application
-kvstore. Without --comet-binary it fetches and builds CometBFT. With --pairs it compares
+kvstore. Without --comet-binary it fetches and builds CometBFT. With --runs the two systems
+alternate, and each figure is a median with its range. With --pairs it compares
 BFT with Raft instead, and fails if BFT commits less than 90 % of what Raft commits.
 With --pairs and --secure it compares secured peers with plain ones in the same way.
 With --abci both systems execute kvstore behind a socket, and the command fails if Grapevine
@@ -46,7 +47,7 @@ const benchExamples = `  lab bench --quick
   lab bench --update --only 'txs-*' --protocol grapevine --jobs 2 && git diff
   lab bench --tables
   lab bench --against old/lab --only 'firewall-*' --seeds 5
-  lab bench --throughput --duration 1m
+  lab bench --throughput --orderers 4 --runs 3 --duration 12s
   lab bench --throughput --abci 3 --orderers 4 --duration 20s
   lab bench --throughput --orderers 4 --pairs 5 --rate 20000 --duration 15s
   lab bench --throughput --shape single --orderers 4 --comet-binary ./cometbft --duration 10s

@@ -35,6 +35,9 @@ until that node has committed the payload. The column copies has the IP bytes th
 receives for each committed byte, and dropped the packets that met a full queue. The command
 warns if the machine was a limit: if the processors were busy, or packets were late.
 
+With --runs 3 each system gets each load three times, and the systems alternate. Each
+figure is then a median, and the main ones have their ranges. JSON also has every run.
+
 By default the loads rise from 2 % to 80 % of the link, and end early after one that
 overloads the network. With --loads all of them run, and the exit code is 6 if Grapevine
 refuses a payload, or has not committed it --timeout after the load. After an interrupt
@@ -69,7 +72,7 @@ func benchLinksCommand(p *processRunner) *cobra.Command {
 		Use:   "links",
 		Short: "Measure real processes over delayed links, beside CometBFT",
 		Long:  benchLinksHelp,
-		Example: `  lab bench links --plot curves.png -o json >curves.json
+		Example: `  lab bench links --runs 3 --plot curves.png -o json >curves.json
   lab bench links --protocol grapevine --loads 25% --queue 10ms
   lab bench links --protocol grapevine --loss 1% --transport tcp
   lab bench links --protocol cometbft --comet-set p2p.libp2p.enabled=true`,
@@ -77,7 +80,7 @@ func benchLinksCommand(p *processRunner) *cobra.Command {
 	}
 	b := &linkBenchmark{
 		cmd: cmd, out: cli.OutputFlag(cmd), runner: p,
-		cfg:       linkbench.Config{Network: tunnet.Config{Hosts: 7}, Orderers: 4, Duration: 20 * time.Second, Within: time.Second},
+		cfg:       linkbench.Config{Network: tunnet.Config{Hosts: 7}, Orderers: 4, Duration: 20 * time.Second, Within: time.Second, Runs: 1},
 		grapevine: linkbench.Grapevine{Transport: "quic"},
 		comet:     linkbench.Comet{Topology: "ring"},
 		protocol:  "both", bandwidth: 20e6, txSize: 8000,
@@ -103,6 +106,7 @@ func (b *linkBenchmark) addFlags() {
 	f.Var(&b.txSize, "tx-size", "size of each payload")
 	f.Var(cli.Count(&b.cfg.Origins, 0, tunnet.MaxHosts), "origins", "number of nodes to which clients submit, which are the last ones; 0: all")
 	f.Var(cli.Duration(&b.cfg.Duration), "duration", "how long each load is measured")
+	f.Var(cli.Count(&b.cfg.Runs, 1, 100), "runs", "number of runs of each system under each load")
 	f.Var(cli.Duration(&b.cfg.Within), "within", "p99 latency up to which a load is carried")
 	f.Var(cli.Path(&b.picture), "plot", "file for a plot of latency against throughput: .svg or .png")
 

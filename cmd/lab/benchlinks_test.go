@@ -72,7 +72,7 @@ func countProcesses(text string) (count int) {
 }
 
 func TestBenchLinksSaysWhatItNeeds(t *testing.T) {
-	for _, flag := range []string{"--orderers=8", "--origins=8", "--loss=100%", "--queue=-1s", "--tx-size=1B", "--duration=1000h", "--loads=0%", "--plot=a.txt"} {
+	for _, flag := range []string{"--orderers=8", "--origins=8", "--loss=100%", "--queue=-1s", "--tx-size=1B", "--duration=1000h", "--loads=0%", "--plot=a.txt", "--runs=0"} {
 		name, _, _ := strings.Cut(flag, "=")
 		lab(t, "bench", "links", flag).Want(t, cli.ExitUsage, name)
 	}

@@ -26,7 +26,8 @@ func (t *throughputFlags) add(flags *pflag.FlagSet) {
 	flags.Float64Var(&t.CometRate, "comet-rate", 8000, "throughput: transactions per second that CometBFT is offered, best a little more than it can commit")
 	flags.DurationVar(&t.Duration, "duration", time.Minute, "throughput: how long each network gets transactions")
 	flags.Var(cli.Count(&t.ABCIPairs, 0, 100), "abci", "throughput: in this number of pairs of runs, both systems execute kvstore behind a socket")
-	t.Size, t.Orderers = 250, 1
+	t.Size, t.Orderers, t.Runs = 250, 1, 1
+	flags.Var(cli.Count(&t.Runs, 1, 100), "runs", "throughput: number of runs of each system, which alternate; several give medians and ranges")
 	flags.Var(cli.Size(&t.Size), "size", "throughput: size of each payload")
 	flags.Var(cli.Count(&t.Orderers, 1, throughput.Nodes), "orderers", "throughput: number of orderers among the four peers")
 	flags.StringVar(&t.Ordering, "ordering", "bft", "throughput: protocol of several orderers, bft or raft")
@@ -41,7 +42,7 @@ func (t *throughputFlags) add(flags *pflag.FlagSet) {
 
 // check returns an error for values without a meaning, and for flags that do not belong together.
 func (t *throughputFlags) check(flags *pflag.FlagSet) error {
-	others := []string{"abci", "rate", "comet-rate", "duration", "size", "orderers", "ordering", "pairs", "secure", "shape", "fill", "peer-binary", "comet-binary", "baseline"}
+	others := []string{"abci", "rate", "comet-rate", "duration", "size", "orderers", "ordering", "pairs", "runs", "secure", "shape", "fill", "peer-binary", "comet-binary", "baseline"}
 	hint := "needs --throughput"
 	if t.enabled {
 		others, hint = []string{"file", "quick", "update", "tables", "estimate", "only", "protocol", "seeds", "jobs"}, "means nothing with --throughput"
@@ -62,6 +63,8 @@ func (t *throughputFlags) check(flags *pflag.FlagSet) error {
 		return cli.Usagef("--shape restarted needs a filled ledger: add --fill 1500000")
 	case t.ABCIPairs > 0 && t.Pairs > 0:
 		return cli.Usagef("--abci and --pairs are different comparisons: use only one of them")
+	case t.Runs > 1 && (t.Pairs > 0 || t.ABCIPairs > 0):
+		return cli.Usagef("--pairs and --abci have their own number of runs: leave --runs out")
 	case t.Ordering != "bft" && t.Ordering != "raft":
 		return cli.Usagef("--ordering %q: want bft or raft", t.Ordering)
 	case t.Secure && t.Pairs == 0:

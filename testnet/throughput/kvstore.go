@@ -29,7 +29,7 @@ type executing struct {
 	notes                io.Writer
 }
 
-// compareExecution measures pairs of new networks. The pairs begin with the two systems in turn.
+// compareExecution measures pairs of new networks.
 func compareExecution(ctx context.Context, o Options, peer, dir string, out, notes io.Writer) (err error) {
 	comet, err := o.findComet(ctx, dir, notes)
 	if err != nil {
@@ -41,23 +41,13 @@ func compareExecution(ctx context.Context, o Options, peer, dir string, out, not
 	if e.kvstore, err = cometbft.Build(ctx, dir, cometbft.ABCICLI, cometbft.Version); err != nil {
 		return err
 	}
-	names := [2]string{"Grapevine", comet.name}
-	measures := [2]func(context.Context, string) (Row, error){e.measurePeers, e.measureValidators}
-	var runs [2][]Row
-	for pair := range o.ABCIPairs {
-		for _, i := range []int{pair % 2, 1 - pair%2} {
-			fmt.Fprintf(notes, "-- pair %d of %d, %s: %v\n", pair+1, o.ABCIPairs, names[i], o.Duration)
-			netDir := filepath.Join(dir, "network")
-			row, err := measures[i](ctx, netDir)
-			if err := errors.Join(err, os.RemoveAll(netDir)); err != nil {
-				return fmt.Errorf("measuring %s: %w", names[i], err)
-			}
-			fmt.Fprintf(notes, "   executed %.0f of %.0f per second\n", row.Rate(), row.Offered)
-			row.Network = names[i]
-			runs[i] = append(runs[i], row)
-		}
+
+	contenders := []contender{{"Grapevine", e.measurePeers}, {comet.name, e.measureValidators}}
+	runs, err := alternate(ctx, contenders, o.ABCIPairs, dir, notes)
+	if err != nil {
+		return err
 	}
-	return writeExecution(out, o, runs)
+	return writeExecution(out, o, [2][]Row(runs))
 }
 
 func (e executing) measurePeers(ctx context.Context, dir string) (Row, error) {

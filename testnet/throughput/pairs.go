@@ -3,11 +3,8 @@ package throughput
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 
 	"grapevine/internal/lab/median"
 	"grapevine/testnet/report"
@@ -35,25 +32,21 @@ func (o Options) variants() (variants [2]Options, names [2]string) {
 	return variants, [2]string{"BFT", "Raft"}
 }
 
-// comparePairs measures pairs of new networks, one of each variant. The pairs begin with the variants in turn, so that a machine that becomes
-// slower favours neither.
+// comparePairs measures pairs of new networks, one of each variant.
 func comparePairs(ctx context.Context, o Options, program, dir string, out, notes io.Writer) error {
 	variants, names := o.variants()
-	var runs [2][]Row
-	for pair := range o.Pairs {
-		for _, i := range []int{pair % 2, 1 - pair%2} {
-			fmt.Fprintf(notes, "-- pair %d of %d, %s: %s\n", pair+1, o.Pairs, names[i], variants[i].describeLoad())
-			netDir := filepath.Join(dir, names[i])
-			row, err := measureGrapevine(ctx, variants[i], cmp.Or(variants[i].Peer, program), netDir, notes)
-			if err := errors.Join(err, os.RemoveAll(netDir)); err != nil {
-				return fmt.Errorf("measuring %s: %w", names[i], err)
-			}
-			fmt.Fprintf(notes, "   committed %.0f per second\n", row.Rate())
-			row.Network = names[i]
-			runs[i] = append(runs[i], row)
-		}
+	var contenders []contender
+	for i, variant := range variants {
+		contenders = append(contenders, contender{names[i], func(ctx context.Context, dir string) (Row, error) {
+			return measureGrapevine(ctx, variant, cmp.Or(variant.Peer, program), dir, notes)
+		}})
 	}
-	return writePairs(out, o, runs)
+
+	runs, err := alternate(ctx, contenders, o.Pairs, dir, notes)
+	if err != nil {
+		return err
+	}
+	return writePairs(out, o, [2][]Row(runs))
 }
 
 // medianColumn returns a column with the median and the range of several runs.

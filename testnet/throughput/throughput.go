@@ -11,6 +11,7 @@
 //	openloop.go    the shape that overloads the peers
 //	leanconn.go    its client
 //	pairs.go       two variants of Grapevine, instead of CometBFT
+//	runs.go        repeated runs, in which two networks alternate
 //	comet.go       starts the validators of CometBFT
 //	kvstore.go     both systems with kvstore behind a socket
 //	rpc.go         submits transactions to validators, and reads their blocks
@@ -50,6 +51,8 @@ type Options struct {
 	Ordering  string        // the protocol of several orderers: "bft" or "raft"; empty means "bft"
 	// Pairs, unless it is zero, is the number of pairs of runs in which BFT is compared with Raft. CometBFT is then not measured.
 	Pairs int
+	// Runs, if it exceeds 1, is the number of runs of each system, which alternate. It excludes Pairs and ABCIPairs.
+	Runs int
 	// Secure gives the peers TLS, tokens, and the longest list of writers. Pairs then compare that with a plain network.
 	Secure bool
 	// Shape is one of Shapes; empty means "batches". Pairs then compare it with batches. It excludes Secure and ABCIPairs.
@@ -121,6 +124,9 @@ func Run(ctx context.Context, o Options, out, notes io.Writer) (err error) {
 	}
 	if o.ABCIPairs > 0 {
 		return compareExecution(ctx, o, program, dir, out, notes)
+	}
+	if o.Runs > 1 {
+		return compareSystems(ctx, o, program, dir, out, notes)
 	}
 	comet, cometErr := cometProgram{}, errors.New("it gets only batches and single requests, on an empty chain")
 	if o.suitsComet() {

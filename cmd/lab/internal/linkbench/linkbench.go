@@ -4,6 +4,7 @@
 //	grapevine.go  starts peers
 //	comet.go      starts the nodes of CometBFT, and has their settings
 //	load.go       offers one load, and measures it
+//	runs.go       the median and the range of repeated runs
 //	result.go     the curves, as JSON and as a table
 //
 // This package is for contributors.
@@ -16,6 +17,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"time"
 
 	"grapevine/internal/client/apicall"
@@ -32,6 +34,7 @@ type Config struct {
 	Loads    []int64       // bits of payloads a second, in ascending order
 	Duration time.Duration // of the measured part of each load
 	Within   time.Duration // the p99 up to which a load is carried
+	Runs     int           // of each system under each load, at least 1
 	// EndsEarly omits a system's loads after the first that overloads it.
 	EndsEarly bool
 
@@ -50,31 +53,68 @@ type System interface {
 // committer submits a payload to one node, and returns when that node has committed it.
 type committer func(ctx context.Context, payload []byte) error
 
-// Run measures each system under each load, and writes a line for each to notes. With an error it returns the points before it. When it
+// Run measures each system under each load, and writes a line for each run to notes. With an error it returns the runs before it. When it
 // returns, all processes that it started have ended.
 func Run(ctx context.Context, cfg Config, systems []System, notes io.Writer) (*Result, error) {
 	result := newResult(cfg)
+	var contenders []contender
 	for _, system := range systems {
 		curve, err := system.describe(ctx)
 		if err != nil {
 			return result, err
 		}
 		result.Curves = append(result.Curves, curve)
+		measure := func(load int64) (Point, error) { return runLoad(ctx, cfg, system, load) }
+		contenders = append(contenders, contender{curve, measure})
+	}
+	return result, raiseLoad(cfg, contenders, notes)
+}
 
-		for _, load := range cfg.Loads {
-			name := fmt.Sprintf("%s at %s", curve.Protocol, megabits(float64(load)))
-			point, err := runLoad(ctx, cfg, system, load)
-			if err != nil {
-				return result, fmt.Errorf("%s: %w", name, err)
-			}
-			curve.add(point)
-			fmt.Fprintf(notes, "%s: p99 %s\n", name, seconds(point.P99))
-			if cfg.EndsEarly && point.isOverloaded(cfg.Within) {
-				break
+// contender is a system that is being measured.
+type contender struct {
+	curve   *Curve
+	measure func(load int64) (Point, error)
+}
+
+// raiseLoad adds a point for each load to the contenders' curves.
+func raiseLoad(cfg Config, contenders []contender, notes io.Writer) error {
+	for _, load := range cfg.Loads {
+		runs, err := alternate(contenders, load, cfg.Runs, notes)
+		for i, c := range contenders {
+			if len(runs[i]) > 0 {
+				c.curve.add(medianOf(runs[i]))
 			}
 		}
+		if err != nil {
+			return err
+		}
+
+		if cfg.EndsEarly {
+			contenders = slices.DeleteFunc(contenders, func(c contender) bool {
+				return c.curve.Points[len(c.curve.Points)-1].isOverloaded(cfg.Within)
+			})
+		}
 	}
-	return result, nil
+	return nil
+}
+
+// alternate returns each contender's runs of one load. The contenders begin the rounds in turn, so that a machine that becomes slower
+// favours none.
+func alternate(contenders []contender, load int64, rounds int, notes io.Writer) ([][]Point, error) {
+	runs := make([][]Point, len(contenders))
+	for round := range rounds {
+		for turn := range contenders {
+			i := (round + turn) % len(contenders)
+			name := fmt.Sprintf("%s at %s", contenders[i].curve.Protocol, megabits(float64(load)))
+			point, err := contenders[i].measure(load)
+			if err != nil {
+				return runs, fmt.Errorf("%s: %w", name, err)
+			}
+			runs[i] = append(runs[i], point)
+			fmt.Fprintf(notes, "%s: p99 %s\n", name, seconds(point.P99))
+		}
+	}
+	return runs, nil
 }
 
 // runLoad measures one load in a new network, so that it inherits no backlog.

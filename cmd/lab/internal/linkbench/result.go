@@ -1,9 +1,11 @@
 package linkbench
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"time"
 
 	"grapevine/internal/lab/tunnet"
@@ -45,7 +47,7 @@ type Curve struct {
 	Points   []Point           `json:"points,omitempty"`
 }
 
-// Point is one system under one load.
+// Point is one system under one load: a single run, or the medians of several.
 type Point struct {
 	Offered   int64         `json:"offered_bits_per_s"`
 	Committed int64         `json:"committed_bits_per_s"`
@@ -64,6 +66,8 @@ type Point struct {
 	Busy    report.Figure `json:"processor_share"` // see cluster.busyShare
 
 	MachineLimited bool `json:"machine_limited"`
+
+	Runs []Point `json:"runs,omitempty"` // if there were several
 }
 
 func newResult(cfg Config) *Result {
@@ -107,11 +111,21 @@ func (r *Result) Write(w io.Writer) error {
 		if err := report.WriteAligned(w, 0, r.columns(), c.Points); err != nil {
 			return err
 		}
+		writePeak(w, c)
 		for _, p := range c.Points {
 			r.writeWarnings(w, p)
 		}
 	}
 	return nil
+}
+
+// writePeak writes the highest throughput of a curve with repeated runs.
+func writePeak(w io.Writer, c *Curve) {
+	peak := slices.MaxFunc(c.Points, func(a, b Point) int { return cmp.Compare(a.Committed, b.Committed) })
+	if len(peak.Runs) > 0 {
+		rate := peak.withRange(committedOf, func(f report.Figure) string { return f.Show("%.1f", 1e-6) })
+		fmt.Fprintf(w, "medians and ranges of %d runs; the peak throughput is %s Mbit/s\n", len(peak.Runs), rate)
+	}
 }
 
 func (r *Result) writeWarnings(w io.Writer, p Point) {
@@ -124,12 +138,13 @@ func (r *Result) writeWarnings(w io.Writer, p Point) {
 }
 
 func (r *Result) columns() []report.Column[Point] {
+	share := func(rate report.Figure) string { return r.share(int64(rate)) }
 	return []report.Column[Point]{
 		{Head: "offered", Cell: func(p Point) string { return r.share(p.Offered) }},
-		{Head: "committed", Cell: func(p Point) string { return r.share(p.Committed) }},
-		{Head: "p50", Cell: func(p Point) string { return seconds(p.P50) }},
-		{Head: "p99", Cell: func(p Point) string { return seconds(p.P99) }},
-		{Head: "copies", Cell: func(p Point) string { return p.Copies.Times() }},
+		{Head: "committed", Cell: func(p Point) string { return p.withRange(committedOf, share) }},
+		{Head: "p50", Cell: func(p Point) string { return p.withRange(p50Of, seconds) }},
+		{Head: "p99", Cell: func(p Point) string { return p.withRange(p99Of, seconds) }},
+		{Head: "copies", Cell: func(p Point) string { return p.withRange(copiesOf, report.Figure.Times) }},
 		{Head: "dropped", Cell: func(p Point) string { return p.Dropped.Percent() }},
 		{Head: "processors", Cell: func(p Point) string { return p.Busy.Show("%.0f %%", 100) }},
 		{Head: fmt.Sprint("late by ", tunnet.LateAfter), Cell: func(p Point) string { return p.Late.Percent() }},

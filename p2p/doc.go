@@ -1,6 +1,6 @@
 // Package p2p connects a peer to other peers. It runs one libp2p host, and manages the
-// neighbours, their lanes and the GossipSub topic for transactions. It is the node's only
-// package that imports libp2p.
+// neighbours, their lanes and the GossipSub topic for transactions. Only this package, its
+// parts in internal/p2p, and package genesis, for peer IDs, import libp2p in a node.
 //
 // The package is for package node. A program that embeds a node needs only its types. docs/spec/transport.md specifies connections, the
 // handshake and admission, and docs/spec/penalties.md the scores.

@@ -15,8 +15,8 @@ type Number interface {
 	~int | ~int64 | ~uint64 | ~float64
 }
 
-// cliff is the factor by which a figure of virtual time has to miss its bound to fail a single run. docs/testing.md has the
-// spread from which it is chosen.
+// cliff is the factor by which a figure of virtual time has to miss its bound to fail a single run. It is far above the usual
+// spread of such figures, which scripts/soak.sh --figures prints.
 const cliff = 3
 
 // AtMost records a figure of whole nodes or hosts in virtual time, with a positive bound on its worst value. Such figures do not

@@ -61,27 +61,27 @@ func (n *Node) addMetrics() error {
 // healthMetrics returns the metrics that are meant for alerts.
 func (n *Node) healthMetrics() []prometheus.Collector {
 	return []prometheus.Collector{
-		gauge("grapevine_ready", "1 if the node is ready according to /readyz, else 0.", func() float64 { return oneIf(n.Ready() == nil) }),
-		gauge("grapevine_behind", "1 while this node does not keep up with the chain's proven height, else 0.",
+		gauge("grapevine_ready", "1 if the peer is ready according to /readyz, else 0.", func() float64 { return oneIf(n.Ready() == nil) }),
+		gauge("grapevine_behind", "1 while this peer does not keep up with the chain's proven height, else 0.",
 			func() float64 { return oneIf(n.driver.Progress().Behind) }),
 		signingTime{signer.Key(n.cfg.Key)},
-		gauge("grapevine_halted", "1 if this node appends no more blocks because the orderer broke the rules, else 0.",
+		gauge("grapevine_halted", "1 if this peer appends no more blocks because the orderer broke the rules, else 0.",
 			func() float64 { return oneIf(n.halted.Load() != nil) }),
 		gauge("grapevine_last_block_timestamp_seconds", "Time of the chain's last block, by the orderer's clock; 0 in an empty chain.",
 			func() float64 { return float64(n.ledger.Tip().TimeNano) / 1e9 }),
-		gauge("grapevine_ledger_base_height", "Height of the oldest block that this node has.", func() float64 { return float64(n.ledger.Base()) }),
+		gauge("grapevine_ledger_base_height", "Height of the oldest block that this peer has.", func() float64 { return float64(n.ledger.Base()) }),
 		gauge("grapevine_ledger_disk_bytes", "Disk space of the ledger.", func() float64 { return float64(n.ledger.DiskBytes()) }),
-		gauge("grapevine_orderer_silent_seconds", "Time since the orderer's last sign of life, or since this node's start if there was none; 0 at the orderer.",
+		gauge("grapevine_orderer_silent_seconds", "Time since the orderer's last sign of life, or since this peer's start if there was none; 0 at the orderer.",
 			func() float64 {
 				if n.isOrderer() {
 					return 0
 				}
 				return time.Since(cmp.Or(n.monitor.ordererLastHeard(), n.started)).Seconds()
 			}),
-		gauge("grapevine_live_members", "Live members of the network, as this node sees them, including itself.",
+		gauge("grapevine_live_members", "Live members of the network, as this peer sees them, including itself.",
 			func() float64 { return float64(n.host.Census().Alive) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "grapevine_build_info", Help: "Always 1; the label software is this node's version.", ConstLabels: prometheus.Labels{"software": n.cfg.Software},
+			Name: "grapevine_build_info", Help: "Always 1; the label software is this peer's version.", ConstLabels: prometheus.Labels{"software": n.cfg.Software},
 		}, func() float64 { return 1 }),
 	}
 }

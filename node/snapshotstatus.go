@@ -38,9 +38,9 @@ func snapshotStatus(keeper *statesync.Keeper) *apipb.AppSnapshots {
 func snapshotMetrics(n *Node) []prometheus.Collector {
 	status := func() *apipb.AppSnapshots { return snapshotStatus(n.snapshots) }
 	return []prometheus.Collector{
-		gauge("grapevine_app_snapshot_bytes", "Size of the newest certified snapshot on this node's disk.",
+		gauge("grapevine_app_snapshot_bytes", "Size of the newest certified snapshot on this peer's disk.",
 			func() float64 { return float64(status().Bytes) }),
-		gauge("grapevine_app_snapshot_height", "Height of the newest certified snapshot on this node's disk; 0 if there is none.",
+		gauge("grapevine_app_snapshot_height", "Height of the newest certified snapshot on this peer's disk; 0 if there is none.",
 			func() uint64 { return status().Height }),
 		gauge("grapevine_app_snapshot_missing_orderers", "Orderers that have not signed the newest snapshot, while it lacks a certificate.",
 			func() int { return len(status().Missing) }),

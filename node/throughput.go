@@ -71,11 +71,11 @@ func (read throughputMetrics) Collect(out chan<- prometheus.Metric) {
 	t := read()
 
 	limit := prometheus.NewDesc("grapevine_block_limit_bytes",
-		"Largest body that the next block may have; 0 unless this node makes the blocks.", nil, nil)
+		"Largest body that the next block may have; 0 unless this peer makes the blocks.", nil, nil)
 	out <- prometheus.MustNewConstMetric(limit, prometheus.GaugeValue, float64(t.BlockLimit))
 
 	bottleneck := prometheus.NewDesc("grapevine_bottleneck",
-		"1 for what limits the throughput now, as this node sees it, 0 for the others, by cause.", []string{"cause"}, nil)
+		"1 for what limits the throughput now, as this peer sees it, 0 for the others, by cause.", []string{"cause"}, nil)
 	for _, cause := range cutting.Bottlenecks() {
 		out <- prometheus.MustNewConstMetric(bottleneck, prometheus.GaugeValue, oneIf(cause == t.Bottleneck), cause)
 	}

@@ -48,7 +48,7 @@ func newRoot(worlds []world, p *processRunner) *cobra.Command {
 		Long: `Run scenarios of networks of peers, and compare protocols. A scenario describes a
 network, its load and its faults. It runs in one of three worlds. In the world "events"
 only the state machines of the protocols run, over modelled links; runs with the same
-seed have identical results. In the world "packets" complete nodes exchange simulated
+seed have identical results. In the world "packets" whole peers exchange simulated
 packets. Both worlds use virtual time. In the world "processes" real peers run on this
 machine.`,
 		Example: `  lab list

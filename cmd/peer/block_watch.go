@@ -29,17 +29,17 @@ type blockWatch struct {
 func blockWatchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "watch",
-		Short: "Show each block when the node accepts it, or the blocks of a period",
-		Long:  "Show each block when the node accepts it, until interrupted or up to an end.\n\n" + rangeHelp,
+		Short: "Show each block when the peer accepts it, or the blocks of a period",
+		Long:  "Show each block when the peer accepts it, until interrupted or up to an end.\n\n" + rangeHelp,
 		Example: `  peer block watch
-  peer block watch --api host1:9700,host2:9700    continues at the other node if one fails
+  peer block watch --api host1:9700,host2:9700    continues at the other peer if one fails
   peer block watch --since 1h --until now --txs full --results
   peer block watch --from 1 --count 10 -o json | jq .header.height`,
 		Args: cobra.NoArgs,
 	}
 	w := &blockWatch{at: peerListFlags(cmd), stream: newStreamFlags(cmd), out: cli.OutputFlag(cmd)}
 	cmd.Flags().Uint64Var(&w.from, "from", 0, "height of the first block to show; 0: the next block")
-	cmd.Flags().StringVar(&w.parent, "parent", "", "ID of the block before --from; exit with 6 if the node has another chain")
+	cmd.Flags().StringVar(&w.parent, "parent", "", "ID of the block before --from; exit with 6 if the peer has another chain")
 	cmd.Flags().IntVar(&w.count, "count", 0, "number of blocks after which to exit; 0: unlimited")
 	txsFlag(cmd, &w.txs, api.TxsNone)
 	cmd.RunE = w.run

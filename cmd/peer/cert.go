@@ -24,7 +24,7 @@ import (
 )
 
 func certCommand() *cobra.Command {
-	return cli.Group("cert", "Create and show TLS certificates for a node's API", "  peer cert create --home alice --host alice.example.com", certCreateCommand(), certShowCommand())
+	return cli.Group("cert", "Create and show TLS certificates for a peer's API", "  peer cert create --home alice --host alice.example.com", certCreateCommand(), certShowCommand())
 }
 
 // certResult is the output of peer cert.
@@ -69,12 +69,12 @@ func certCreateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create --home DIR --host NAME… | --client NAME",
 		Short: "Create a self-signed certificate, and print its fingerprint",
-		Long: `Create a key and a self-signed certificate for a node's API, as DIR/api.key and DIR/api.crt.
+		Long: `Create a key and a self-signed certificate for a peer's API, as DIR/api.key and DIR/api.crt.
 It is valid for the names and addresses of --host, and for loopback. Clients pin its fingerprint,
-or trust the file api.crt as their CA. With --replace a running node serves the new certificate
+or trust the file api.crt as their CA. With --replace a running peer serves the new certificate
 within a second, and its clients need the new fingerprint or file.
 
-With --client the command creates a client's certificate, as NAME.key and NAME.crt. The node's
+With --client the command creates a client's certificate, as NAME.key and NAME.crt. The peer's
 operator appends NAME.crt to the file of api_client_ca, and adds NAME to api_client_scopes.`,
 		Example: `  peer cert create --home alice --host alice.example.com --host 192.0.2.7
   peer cert create --out secrets/api --host '*.grapevine.svc'
@@ -82,7 +82,7 @@ operator appends NAME.crt to the file of api_client_ca, and adds NAME to api_cli
 		Args: cobra.NoArgs,
 	}
 	homeFlag(cmd, &c.home)
-	cmd.Flags().Var(cli.List(&c.subject.Hosts), "host", "names and addresses by which clients reach the node")
+	cmd.Flags().Var(cli.List(&c.subject.Hosts), "host", "names and addresses by which clients reach the peer")
 	cmd.Flags().Var(cli.Text(&c.client), "client", "create the certificate of a client with this name")
 	cmd.Flags().Var(cli.Path(&c.prefix), "out", "write PATH.crt and PATH.key, instead of the files in a home")
 	cmd.Flags().Var(cli.Count(&c.subject.Days, 1, 36500), "days", "days for which the certificate is valid")

@@ -31,7 +31,7 @@ func chainProposeCommand() *cobra.Command {
 		Use:   "propose",
 		Short: "Write a change of the rules into a file, for administrators to sign",
 		Long: `Write a change of the network's rules into a file, for administrators to sign with peer
-chain sign. The command asks a node for the current rules, and refuses a change with which
+chain sign. The command asks a peer for the current rules, and refuses a change with which
 the network could not continue. It prints what the change does, and who has to sign it.
 
 With --key the command also signs the change. With --submit, and enough signatures, it

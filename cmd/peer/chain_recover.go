@@ -66,7 +66,7 @@ cannot prevent the recovery.
 
 The command also ends a halt. A network halts when an orderer has equivocated, that is, signed
 two blocks at one height, as after the theft of its key. Name that orderer with --remove-orderer.
-If the nodes have different blocks, --trust selects the right one; peers with the other one then
+If the peers have different blocks, --trust selects the right one; those with the other one then
 name it, and follow when their operators agree. In a network without administrators, the orderer's own key signs, and the
 network gets an administrator.`,
 		Example: `  peer chain recover --api alice:9700,bob:9700,carol:9700 --add-orderer 12D3KooW…
@@ -84,7 +84,7 @@ network gets an administrator.`,
 	cmd.Flags().Var(publicKeys(&c.add), "add-orderer", "peer IDs of new orderers, which must be running")
 	cmd.Flags().Var(publicKeys(&c.destroyed), "destroyed", "peer IDs of lost orderers that can never return")
 	cmd.Flags().Var(publicKeys(&c.removed), "remove-orderer", "peer IDs of faulty orderers, which may be running; without BFT only after a halt")
-	cmd.Flags().StringVar(&c.trust, "trust", "", "after a halt: HEIGHT:ID of the block with which the chain continues, if the nodes have different ones")
+	cmd.Flags().StringVar(&c.trust, "trust", "", "after a halt: HEIGHT:ID of the block with which the chain continues, if the peers have different ones")
 	cmd.Flags().Var(publicKeys(&c.network.administrators), "administrator", "in a network without administrators: its first ones, as IDs, key files, or files with IDs; none: create a key")
 	cmd.Flags().Var(publicKeys(&c.ignored), "ignore", "peer IDs of faulty members, whose heights, rules and logs do not count")
 	cmd.Flags().Var(cli.Path(&c.file), "file", "file with the state of the recovery; none: recovery-ID.json, where ID names the lost set of orderers")

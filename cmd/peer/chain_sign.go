@@ -29,8 +29,8 @@ An administrator that the change adds signs too, which proves that the key exist
 If there are several files, they must be copies of one change. The command adds all their
 signatures to the first file. So administrators can sign copies at the same time.
 
-The command asks a node whether the change still applies, and whose signatures are
-missing. On a machine without a connection to a node, use --genesis with a copy of the
+The command asks a peer whether the change still applies, and whose signatures are
+missing. On a machine without a connection to a peer, use --genesis with a copy of the
 network's genesis.json.
 
 If --key names a public key, or a key with a passphrase, ssh-agent signs.`,
@@ -43,7 +43,7 @@ If --key names a public key, or a key with a passphrase, ssh-agent signs.`,
 	}
 	s := &changeSigning{at: targetFlags(cmd)}
 	administratorKeyFlag(cmd, &s.keyPaths)
-	cmd.Flags().Var(cli.Path(&s.genesisPath), "genesis", "genesis file of the network, for signing without a node")
+	cmd.Flags().Var(cli.Path(&s.genesisPath), "genesis", "genesis file of the network, for signing without a peer")
 	s.out = cli.OutputFlag(cmd)
 	cmd.RunE = s.run
 	return cmd

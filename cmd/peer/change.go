@@ -24,7 +24,7 @@ type changeResult struct {
 	Steps     []changeStep `json:"steps"`
 	Notes     []string     `json:"notes,omitempty"` // consequences that the steps do not show, for people
 	Signers   []string     `json:"signers"`         // IDs of the administrators that have signed
-	Required  int          `json:"required"`        // how many administrators must sign; 0: unknown, since no node was asked
+	Required  int          `json:"required"`        // how many administrators must sign; 0: unknown, since no peer was asked
 	File      string       `json:"file,omitempty"`
 	Height    uint64       `json:"height,omitempty"` // of the block with the change; 0: not committed
 	From      uint64       `json:"from,omitempty"`   // first height to which the new rules apply

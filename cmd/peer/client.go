@@ -34,7 +34,7 @@ func printMessage(o *cli.Output, cmd *cobra.Command, m proto.Message, table func
 func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the status of a node",
+		Short: "Show the status of a peer",
 		Example: `  peer status
   peer status --home alice
   peer status --dir .testnet --peer 3
@@ -99,16 +99,16 @@ func addressText(addrs []string) string {
 func membersCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "members [PEER]",
-		Short: "Show the members that a node knows, or details of one member",
-		Long: `Show the members that a node knows. With PEER, which is a peer ID, a part of one or a name, show
+		Short: "Show the members that a peer knows, or details of one member",
+		Long: `Show the members that a peer knows. With PEER, which is a peer ID, a part of one or a name, show
 details of this member: the reason for its state, the peers that suspect it now, and the
 peers that suspected it at earlier changes of its state.
 
 The states of a member are: alive; suspect, if it is silent for longer than usual; dead,
 if a majority suspects it; left, if it has shut down; and tentative, if other peers have
-reported it and this node has not verified it yet. HEIGHT is the height of the member's
+reported it and this peer has not verified it yet. HEIGHT is the height of the member's
 ledger some seconds ago, and BASE is the lowest height in its ledger. The column CLOCK
-appears only if a neighbour's clock differs from this node's. STATE also shows which
+appears only if a neighbour's clock differs from this peer's. STATE also shows which
 members are orderers. If there are several, the leader makes the blocks.
 
 NAME and TAGS are what a member claims about itself: see peer tag. Only the peer ID
@@ -149,9 +149,9 @@ func networkCommand() *cobra.Command {
 		Use:   "network",
 		Short: "Show totals over all live members",
 		Long: `Show totals over all live members, from two sources. SEEN is the sum over the members that
-this node knows. ESTIMATED is the result of a gossip protocol (push-sum), which does not
-depend on this node's list of members, and is up to a minute old. If the two differ for
-longer than a minute, this node's list is wrong, or some peer reports false values.`,
+this peer knows. ESTIMATED is the result of a gossip protocol (push-sum), which does not
+depend on this peer's list of members, and is up to a minute old. If the two differ for
+longer than a minute, this peer's list is wrong, or another peer reports false values.`,
 		Example: "  peer network\n  peer network --peer 3          asks peer 3 of the testnet in .testnet\n  peer network -o json | jq .estimated.members",
 		Args:    cobra.NoArgs,
 	}

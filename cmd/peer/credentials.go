@@ -30,9 +30,9 @@ type credentials struct {
 func credentialFlags(cmd *cobra.Command) *credentials {
 	c := &credentials{cmd: cmd}
 	flags := cmd.Flags()
-	flags.Var(cli.Path(&c.tokenFile), "token-file", "file with the node's token, or with lines ADDRESS TOKEN [FINGERPRINT] (GRAPEVINE_TOKEN_FILE; "+tokenVariable+" has the token itself)")
-	flags.Var(cli.Path(&c.given.CAFile), "tls-ca", "PEM file with the node's certificate or its issuer, instead of the system's CAs (GRAPEVINE_TLS_CA)")
-	flags.Var(cli.Text(&c.given.Fingerprint), "tls-fingerprint", "SHA-256 of the node's certificate, or several with commas (GRAPEVINE_TLS_FINGERPRINT)")
+	flags.Var(cli.Path(&c.tokenFile), "token-file", "file with the peer's token, or with lines ADDRESS TOKEN [FINGERPRINT] (GRAPEVINE_TOKEN_FILE; "+tokenVariable+" has the token itself)")
+	flags.Var(cli.Path(&c.given.CAFile), "tls-ca", "PEM file with the peer's certificate or its issuer, instead of the system's CAs (GRAPEVINE_TLS_CA)")
+	flags.Var(cli.Text(&c.given.Fingerprint), "tls-fingerprint", "SHA-256 of the peer's certificate, or several with commas (GRAPEVINE_TLS_FINGERPRINT)")
 	flags.Var(cli.Path(&c.given.CertFile), "tls-cert", "PEM file with a client certificate (GRAPEVINE_TLS_CERT)")
 	flags.Var(cli.Path(&c.given.KeyFile), "tls-key", "PEM file with its key (GRAPEVINE_TLS_KEY)")
 	flags.BoolVar(&c.given.AllowCleartext, "allow-cleartext", false, "send the token without TLS to another machine, as in a VPN")

@@ -28,10 +28,10 @@ them.`
 func eventSendCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "send NAME [PAYLOAD]",
-		Short: "Send an event to all members, signed by the node",
-		Long: `Send an event to all members, signed by the node. The name can have up to 64
+		Short: "Send an event to all members, signed by the peer",
+		Long: `Send an event to all members, signed by the peer. The name can have up to 64
 bytes, and name and payload together up to 512 bytes. If PAYLOAD is -, the command reads
-the payload from standard input. In half a minute a node sends at most eight events, with
+the payload from standard input. In half a minute a peer sends at most eight events, with
 at most 1 KiB in total.`,
 		Example: "  peer event send deploy v1.2.3\n  peer event send --peer 3 report\n  date | peer event send clock -",
 		Args:    cobra.RangeArgs(1, 2),

@@ -15,14 +15,14 @@ import (
 // healthResult is the output of peer health.
 type healthResult struct {
 	Ready  bool   `json:"ready"`
-	Reason string `json:"reason,omitempty"` // why the node is not ready
+	Reason string `json:"reason,omitempty"` // why the peer is not ready
 }
 
 func healthCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health [--ready]",
-		Short: "Check that a node answers, or that it is ready",
-		Long: `Check that a node answers. With --ready the node must also be ready, and the command
+		Short: "Check that a peer answers, or that it is ready",
+		Long: `Check that a peer answers. With --ready the peer must also be ready, and the command
 reports why it is not. These are the checks of /healthz and /readyz, for a container without
 an HTTP client. The exit code is 0 if the check passes, and otherwise 1, as Docker expects.`,
 		Example: `  peer health
@@ -30,8 +30,8 @@ an HTTP client. The exit code is 0 if the check passes, and otherwise 1, as Dock
 		Args: cobra.NoArgs,
 	}
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
-	wantReady := cmd.Flags().Bool("ready", false, "fail unless the node is ready")
-	timeout := cmd.Flags().Duration("timeout", 4*time.Second, "time limit for the node's answer")
+	wantReady := cmd.Flags().Bool("ready", false, "fail unless the peer is ready")
+	timeout := cmd.Flags().Duration("timeout", 4*time.Second, "time limit for the peer's answer")
 	cmd.Flags().Lookup("home").Usage = "connect to the peer with this home directory, instead of --api"
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), *timeout)

@@ -33,7 +33,7 @@ func ledgerVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify --home DIR | --api ADDR | PATH…",
 		Short: "Verify a complete ledger and the other files of a home, exported blocks, or a backup",
-		Long: `Verify all files of a home, without changing them. The node must not run. In the ledger
+		Long: `Verify all files of a home, without changing them. The peer must not run. In the ledger
 the command verifies every hash, signature, parent and index entry, and that there is no
 other data. It also checks that configuration, genesis, identity, orderer's lock,
 journal, evidence against the orderer and incarnation are readable and consistent.
@@ -43,9 +43,9 @@ The command lists each checked part. If a part is damaged, the command describes
 damage, and the exit code is 6. An incomplete write after a crash is no damage: the
 command shows what the next start will recover.
 
-With --api the command verifies the blocks that a running node serves: every hash,
-signature and parent, and that the node finds each block by its ID. It does not verify
-the index of transactions. If the node has deleted old blocks, the command verifies the
+With --api the command verifies the blocks that a running peer serves: every hash,
+signature and parent, and that the peer finds each block by its ID. It does not verify
+the index of transactions. If the peer has deleted old blocks, the command verifies the
 changes of the rules in them, and all blocks after the first one that is left.
 
 With paths the command verifies files of peer ledger export, or all such files in a

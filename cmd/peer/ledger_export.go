@@ -20,8 +20,8 @@ func ledgerExportCommand() *cobra.Command {
 		Use:   "export DIR",
 		Short: "Write the chain into files that can be verified and imported without a network",
 		Long: `Write the blocks of a chain, with their seals, into files in a directory. Each file has up to
-10000 blocks, or about 256 MiB. The command asks the running node at --api. With --home it
-reads that home's ledger, or asks its node if that runs.
+10000 blocks, or about 256 MiB. The command asks the running peer at --api. With --home it
+reads that home's ledger, or asks its peer if that runs.
 
 If the directory has such files already, the command checks them for damage, and adds the
 blocks after and between them. So it can be repeated, and continues after an interruption.

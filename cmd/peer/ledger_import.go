@@ -20,7 +20,7 @@ func ledgerImportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import PATH… --home DIR",
 		Short: "Add exported blocks to the ledger of a home",
-		Long: `Add the blocks in files of peer ledger export to the ledger of a home, whose node must
+		Long: `Add the blocks in exported files to the ledger of a home, whose peer must
 not run. The path of a directory stands for all such files in it. The home has to exist:
 peer init --genesis makes one.
 

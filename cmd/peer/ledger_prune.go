@@ -14,18 +14,18 @@ import (
 func ledgerPruneCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prune KEEP",
-		Short: "Delete old blocks of a running node",
-		Long: `Delete old blocks of a running node, once. KEEP is what remains: disk space of the ledger
+		Short: "Delete old blocks of a running peer",
+		Long: `Delete old blocks of a running peer, once. KEEP is what remains: disk space of the ledger
 (50GiB), days (30d) or a number of blocks (100000). The space is freed within seconds.
 
 Blocks are deleted by whole files. A file has the blocks of one day at most, and about 64 MiB at
 most. The newest block's file always remains, and so do the IDs of transactions that must not be
 repeated. If the command deletes nothing, it says why.
 
-Run the command on the node's machine, as the node's user or as root: it proves access to the
+Run the command on the peer's machine, as the peer's user or as root: it proves access to the
 home with the file api.cookie there. Elsewhere it needs a token with the scope operate.
 
-To keep the ledger at this size, change the setting keep, and send the node SIGHUP.
+To keep the ledger at this size, change the setting keep, and send the peer SIGHUP.
 
 Before you delete blocks that no other peer has, write them to files with peer ledger export.`,
 		Example: `  peer ledger prune 50GiB

@@ -21,7 +21,7 @@ func main() { cli.Main(newRoot(), logFailedStart) }
 func newRoot() *cobra.Command {
 	return screeningKeys(cli.Root(&cobra.Command{
 		Use:   "peer",
-		Short: "Run and use a node of a Grapevine network",
+		Short: "Run and use a peer of a Grapevine network",
 		Example: `  peer testnet up -n 7            seven peers on this machine
   peer tx submit hello --peer 1   a transaction, sent to one of them
   peer testnet logs               how its block has spread

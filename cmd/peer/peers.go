@@ -27,7 +27,7 @@ type peerList struct {
 func peerListFlags(cmd *cobra.Command) *peerList {
 	l := &peerList{one: targetFlags(cmd)}
 	flag := cmd.Flags().Lookup("api")
-	flag.Value, flag.Usage = l, "address of a node's API, or several with commas, to fail over between (GRAPEVINE_API)"
+	flag.Value, flag.Usage = l, "address of a peer's API, or several with commas, to fail over between (GRAPEVINE_API)"
 	return l
 }
 

@@ -37,11 +37,11 @@ func txProveCommand() *cobra.Command {
 		Use:   "prove ID",
 		Short: "Write a proof that a transaction is in a block, or of its result",
 		Long: `Write a file that proves that a transaction is in a block. Whoever has the network's
-genesis.json can verify the file with peer proof verify, without a connection to a node,
-even after all nodes have deleted the block. The file contains the transaction. It is
+genesis.json can verify the file with peer proof verify, without a connection to a peer,
+even after all peers have deleted the block. The file contains the transaction. It is
 text, and survives e-mail.
 
-The node must still have the block. The first 8 or more digits of the transaction's ID are
+The peer must still have the block. The first 8 or more digits of the transaction's ID are
 enough, as long as no other ID begins with them.
 
 With --result, the file also proves the code and the data that the application has
@@ -153,7 +153,7 @@ func proofVerifyCommand() *cobra.Command {
 	var minRules uint32
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
-		Short: "Verify the proof of a transaction, or of an equivocation, without a node",
+		Short: "Verify the proof of a transaction, or of an equivocation, without a peer",
 		Long: `Verify a file that peer tx prove has written, and show who has sent the transaction, and
 which block it is in. The command needs the network's genesis.json, and no connection. It
 also lists what the proof does not show. With - it reads the standard input.

@@ -21,11 +21,11 @@ import (
 func queryCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "query [DATA | -]",
-		Short: "Read the state of a node's application",
-		Long: `Read the state of a node's application, which defines the meaning of DATA and --path.
+		Short: "Read the state of a peer's application",
+		Long: `Read the state of a peer's application, which defines the meaning of DATA and --path.
 With -, the data is the standard input. If the answer's code is not 0, the exit code is 5.
 
-The answer names the height that it reflects. To read your own write at any node, give the
+The answer names the height that it reflects. To read your own write at any peer, give the
 height of its block as --min-height.`,
 		Example: `  peer query door
   peer query door --min-height 12 --peer 3

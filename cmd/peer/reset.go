@@ -16,7 +16,7 @@ func resetCommand() *cobra.Command {
 	var home string
 	cmd := &cobra.Command{
 		Use:   "reset PART… --home DIR",
-		Short: "Set aside what a peer has stored about its application",
+		Short: "Move the application's stored results or snapshots out of use",
 		Long: `Rename parts of a stopped peer's home, when its status or the manual asks for that:
 
   results          the results of executed blocks, including the verdict

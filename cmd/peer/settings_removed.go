@@ -9,7 +9,7 @@ import (
 
 // removedSettings are settings of earlier releases that have no effect. A peer that has one of them starts, and logs a warning.
 var removedSettings = []removedSetting{
-	{setting{key: "preset"}, "a node speaks one protocol, Grapevine's own"},
+	{setting{key: "preset"}, "a peer speaks one protocol, Grapevine's own"},
 }
 
 type removedSetting struct {

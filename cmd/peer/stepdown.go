@@ -15,8 +15,8 @@ func stepDownCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "step-down",
 		Short: "Make the leader hand over to another orderer",
-		Long: `Make an orderer of BFT hand over its role as the leader, without stopping it. The next
-running orderer in the list of peer status takes over. The node keeps voting, and may lead
+		Long: `Make the BFT leader hand over to another orderer, without stopping it. The next
+running orderer in the list of peer status takes over. The peer keeps voting, and may lead
 again later. If it does not lead, nothing changes.
 
 The exit code is 0 only when another orderer leads. The command waits up to 20 s for that

@@ -19,7 +19,7 @@ a date such as 2026-03-01, or a date
 with a time such as '2026-03-01 14:30'. A day stands for its beginning. Times are local,
 unless they have a zone as in 2026-03-01T14:30:00Z.
 
-Once a node has answered, the command waits up to a minute for it to return after a failure.`
+Once a peer has answered, the command waits up to a minute for it to return after a failure.`
 
 // streamFlags has the flags that peer tx watch and peer block watch share.
 type streamFlags struct {

@@ -19,22 +19,22 @@ import (
 )
 
 func tagCommand() *cobra.Command {
-	cmd := cli.Group("tag", "Change the tags that a running node publishes",
+	cmd := cli.Group("tag", "Change the tags that a running peer publishes",
 		"  peer tag set role=gateway zone=eu-1\n  peer tag unset zone\n  peer members --tag role=gateway", tagSetCommand(), tagUnsetCommand())
 	cmd.Long = `Tags are key-value pairs that a member publishes to all others. peer members shows them.
-A change by these commands lasts until the node stops. For lasting tags, change the setting
-tags, and send the node SIGHUP.`
+A change by these commands lasts until the peer stops. For lasting tags, change the setting
+tags, and send the peer SIGHUP.`
 	return cmd
 }
 
 func tagSetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set KEY=VALUE...",
-		Short: "Set tags of a node until it stops",
-		Long: `Set tags of a node until it stops, and show all of its tags. For lasting tags, use the
+		Short: "Set tags of a peer until it stops",
+		Long: `Set tags of a peer until it stops, and show all of its tags. For lasting tags, use the
 setting tags.
 
-A node can have 16 tags, of 512 bytes together. A key has up to 32 lower-case letters,
+A peer can have 16 tags, of 512 bytes together. A key has up to 32 lower-case letters,
 digits, dots, hyphens and underscores, and a value up to 255 bytes of text. The value of the
 tag name has the form of a key, and appears beside the peer ID.`,
 		Example: "  peer tag set role=gateway zone=eu-1\n  peer tag set --peer 3 name=carol",
@@ -54,7 +54,7 @@ tag name has the form of a key, and appears beside the peer ID.`,
 func tagUnsetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "unset KEY...",
-		Short:   "Remove tags of a node until it stops",
+		Short:   "Remove tags of a peer until it stops",
 		Example: "  peer tag unset role zone\n  peer tag unset --peer 3 name",
 		Args:    cobra.MinimumNArgs(1),
 	}

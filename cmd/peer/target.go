@@ -113,7 +113,7 @@ func (t *target) downError(n *local.Network, p local.Peer) error {
 // apiFlag adds the flag --api, whose default can be set by an environment variable.
 func apiFlag(cmd *cobra.Command) *string {
 	addr := defaultAddrs()[0]
-	cmd.Flags().StringVar(&addr, "api", addr, "address of the node's API (GRAPEVINE_API)")
+	cmd.Flags().StringVar(&addr, "api", addr, "address of the peer's API (GRAPEVINE_API)")
 	hidePassword(cmd, addr)
 	return &addr
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func tokenCommand() *cobra.Command {
-	return cli.Group("token", "Create, list and revoke the tokens of a node's API", "  peer token create --home alice --name billing --scope submit >billing.token",
+	return cli.Group("token", "Create, list and revoke the tokens of a peer's API", "  peer token create --home alice --name billing --scope submit >billing.token",
 		tokenCreateCommand(), tokenListCommand(), tokenRevokeCommand())
 }
 
@@ -49,7 +49,7 @@ func accessSettings(home string) (access.Settings, error) {
 func tokenFileFlags(cmd *cobra.Command) func() (string, error) {
 	var home, file string
 	homeFlag(cmd, &home)
-	cmd.Flags().Var(cli.Path(&file), "file", "token file, instead of that of a home: for nodes that share it by the setting api_tokens")
+	cmd.Flags().Var(cli.Path(&file), "file", "token file, instead of that of a home: for peers that share it by the setting api_tokens")
 	return func() (string, error) {
 		if file != "" && cmd.Flags().Changed("home") {
 			return "", cli.Usagef("--home and --file: name the token file in one way")
@@ -67,22 +67,22 @@ func tokenCreateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create --home DIR --scope read|submit|operate [--name NAME]",
 		Short: "Create a token, and print it once",
-		Long: `Create a token, and print it. It cannot be shown again, since the node stores only its hash.
-A running node accepts it at once. From the first token on, the node refuses clients without
+		Long: `Create a token, and print it. It cannot be shown again, since the peer stores only its hash.
+A running peer accepts it at once. From the first token on, the peer refuses clients without
 credentials, except for the scope that its setting api_anonymous gives them.
 
 Each scope includes those before it:
 
-  read     blocks, transactions, the node's state and its metrics
+  read     blocks, transactions, the peer's state and its metrics
   submit   transactions, and requests that administrators have signed
-  operate  pruning, events in the node's name, and profiles`,
+  operate  pruning, events in the peer's name, and profiles`,
 		Example: `  peer token create --home alice --name billing --scope submit >billing.token
   peer token create --home alice --name prometheus --scope read -o json`,
 		Args: cobra.NoArgs,
 	}
 	tokenFile, out := tokenFileFlags(cmd), cli.OutputFlag(cmd)
 	cmd.Flags().Var(cli.Text(&scopeName, "read", "submit", "operate"), "scope", "what the token allows: read, submit or operate")
-	cmd.Flags().Var(cli.Text(&name), "name", "name of the token in lists and in the node's log; none: the scope and a number")
+	cmd.Flags().Var(cli.Text(&name), "name", "name of the token in lists and in the peer's log; none: the scope and a number")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		scope, err := access.ParseScope(scopeName)
 		if err != nil {
@@ -103,7 +103,7 @@ Each scope includes those before it:
 }
 
 func tokenListCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "list --home DIR", Short: "List the names and scopes of a node's tokens", Example: "  peer token list --home alice", Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: "list --home DIR", Short: "List the names and scopes of a peer's tokens", Example: "  peer token list --home alice", Args: cobra.NoArgs}
 	tokenFile, out := tokenFileFlags(cmd), cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		path, err := tokenFile()
@@ -132,7 +132,7 @@ func tokenRevokeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revoke NAME --home DIR",
 		Short: "Revoke a token",
-		Long: `Revoke the token with a name. A running node refuses it at once, and ends its streams. The
+		Long: `Revoke the token with a name. A running peer refuses it at once, and ends its streams. The
 API stays closed when the last token is revoked.`,
 		Example: "  peer token revoke billing --home alice",
 		Args:    cobra.ExactArgs(1),

@@ -46,15 +46,15 @@ type submission struct {
 func txSubmitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "submit [PAYLOAD | --file FILE | -]",
-		Short: "Sign transactions and submit them to a node",
-		Long: `Sign transactions and submit them to a node.
+		Short: "Sign transactions and submit them to a peer",
+		Long: `Sign transactions and submit them to a peer.
 
 The argument is the payload of one transaction. With --file, each line of the file is a
 payload; with -, each line of the standard input. The text is UTF-8, with or without a
 byte order mark; empty lines are skipped. With --raw-lines the lines may have any bytes.
 With --binary the whole file is one payload. Several --file flags add up. If a pipe stays
 open for more than a second, its lines are submitted as they arrive. The command then
-waits up to --timeout for a node that restarts.
+waits up to --timeout for a peer that restarts.
 
 With --signed the input is the output of peer tx sign, in any of its encodings, and is
 submitted as it is. Otherwise the command signs with --key, and creates that file if it does
@@ -62,23 +62,23 @@ not exist and every key may write. Each transaction gets a
 random nonce, so submitting a payload twice makes two transactions. A transaction expires
 after the network's max_lifetime, less a tenth or at most 2,000 blocks.
 
-If the node has an application, --wait also waits for its results. If one has a code other
+If the peer has an application, --wait also waits for its results. If one has a code other
 than 0, the exit code is 5. Such a transaction is committed, and is not written to --rejects.
 
 If --api has several addresses, separated by commas, the command sends the same bytes to the
-next node if one fails, is busy or does not get them committed.
+next peer if one fails, is busy or does not get them committed.
 
-If the node is busy or its pool is full, the command waits and retries. If the node takes
+If the peer is busy or its pool is full, the command waits and retries. If the peer takes
 nothing for --timeout, the command sends no later line, names the line at which to continue,
 and exits with 5. Only an open pipe with --rejects goes on: the lines that it gives up count
-as refused, and later ones overtake them. Otherwise the command exits when the node has
+as refused, and later ones overtake them. Otherwise the command exits when the peer has
 accepted or refused every transaction; with --wait, when every transaction is in a block.
 
 It lists refused and expired transactions with their line numbers, and the exit code is
 then 5. With --rejects it writes these lines to a file, from which they can be submitted
 again. If the command ends early, this file also has the lines that were not sent. It
 omits lines that may still be committed: those that were sent and not answered, those that
-the node has dropped, and those for which --wait has ended early. These are appended to
+the peer has dropped, and those for which --wait has ended early. These are appended to
 FILE.unknown, each after its ID and its expiry height. A killed command changes neither
 file: do not submit its input again.`,
 		Example: `  peer tx submit 'hello, world'
@@ -96,7 +96,7 @@ file: do not submit its input again.`,
 		rejects: rejectsFlag(cmd),
 		keyPath: keyFlag(cmd),
 		wait:    cmd.Flags().Bool("wait", false, "wait until all transactions are in blocks"),
-		timeout: cmd.Flags().Duration("timeout", time.Minute, "time limit for --wait without a further commit, and for retries while the node's pool is full or an open pipe has no node"),
+		timeout: cmd.Flags().Duration("timeout", time.Minute, "time limit for --wait without a further commit, and for retries while the peer's pool is full or, with an open pipe, no peer answers"),
 		out:     cli.OutputFlag(cmd),
 	}
 	cmd.Flags().BoolVar(&s.from.signed, "signed", false, "the input is the output of peer tx sign: submit it as it is")
@@ -123,9 +123,9 @@ func (s submission) checkArgs(cmd *cobra.Command, args []string) error {
 type submitResult struct {
 	Accepted   int               `json:"accepted"`
 	Duplicate  int               `json:"duplicate"`
-	Refused    int               `json:"refused"`              // includes the lines that are unsent because the nodes were busy
+	Refused    int               `json:"refused"`              // includes the lines that are unsent because the peers were busy
 	Expired    int               `json:"expired"`              // accepted transactions that have expired; known only with --wait
-	Unanswered int               `json:"unanswered,omitempty"` // sent transactions that the node may or may not have accepted
+	Unanswered int               `json:"unanswered,omitempty"` // sent transactions that the peer may or may not have accepted
 	Unsent     int               `json:"unsent,omitempty"`     // lines that were read, and have no entry in Txs
 	Txs        []submittedTx     `json:"txs,omitzero"`
 	Note       string            `json:"note,omitempty"` // the reason if the network orders no transactions at present
@@ -144,7 +144,7 @@ type submittedTx struct {
 	Code    string    `json:"code,omitempty"`    // of a refusal
 	Height  uint64    `json:"height,omitempty"`  // height of the transaction's block; known only with --wait
 	Expired bool      `json:"expired,omitempty"` // known only with --wait
-	Dropped bool      `json:"dropped,omitempty"` // by this node, for a lowered limit or a halt; known only with --wait
+	Dropped bool      `json:"dropped,omitempty"` // by this peer, for a lowered limit or a halt; known only with --wait
 	Line    int       `json:"line,omitempty"`    // line number in the file; 0: the payload was an argument
 	File    string    `json:"file,omitempty"`    // if there are several
 	Result  *txResult `json:"result,omitempty"`  // of the application's check or execution

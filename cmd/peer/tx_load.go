@@ -20,9 +20,9 @@ import (
 func txLoadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "load --rate R --duration D --size B",
-		Short: "Submit random transactions to a node at a fixed rate",
-		Long: `Submit random transactions to one node at a fixed rate, even if it is too slow for that. They
-stay in the chain: this is for networks that are being tested. While the node is down the
+		Short: "Submit random transactions to a peer at a fixed rate",
+		Long: `Submit random transactions to one peer at a fixed rate, even if it is too slow for that. They
+stay in the chain: this is for networks that are being tested. While the peer is down the
 command tries again. With --acknowledged it appends the IDs of acknowledged transactions to
 a file, which peer tx check reads. After an interrupt it still prints its result.`,
 		Example: "  peer tx load --rate 500 --duration 30s --acknowledged ids.txt",
@@ -45,11 +45,11 @@ func txCheckCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check FILE",
 		Short: "Check that each listed transaction is committed exactly once",
-		Long: `Check that the chain of a node has each transaction of a file exactly once. The file has an ID
+		Long: `Check that the chain of a peer has each transaction of a file exactly once. The file has an ID
 on each line, as peer tx load --acknowledged and peer tx submit --wait write them. The command
-first waits until the node's pool is empty, and then reads all blocks. If the node is pruned,
-it looks the other transactions up in the node's index. The exit code is 6 if the check
-fails, or if the node cannot tell.`,
+first waits until the peer's pool is empty, and then reads all blocks. If the peer is pruned,
+it looks the other transactions up in the peer's index. The exit code is 6 if the check
+fails, or if the peer cannot tell.`,
 		Example: "  peer tx check ids.txt --api 127.0.0.1:9710",
 		Args:    cobra.ExactArgs(1),
 	}

@@ -38,11 +38,11 @@ for peer tx submit. Submit the output with peer tx submit --signed.
 
 A signed transaction is valid only in one network, and only up to its expiry, which is the
 height of the last block that may contain it. By default the command gets both from the
-node at --api.
+peer at --api.
 
-On a machine without a connection to a node, use --genesis with a copy of the network's
+On a machine without a connection to a peer, use --genesis with a copy of the network's
 genesis.json, and --expiry with a height. Take the height that peer status shows at a
-node, and add the number of blocks within which the transaction will be submitted and
+peer, and add the number of blocks within which the transaction will be submitted and
 ordered. The sum may exceed the current height by at most the max_lifetime of the genesis
 (default 10000).`,
 		Example: `  peer tx sign 'hello, world' -o json | curl -s --data-binary @- http://127.0.0.1:9700/v1/txs
@@ -57,8 +57,8 @@ ordered. The sum may exceed the current height by at most the max_lifetime of th
 		out:     cli.OutputFlag(cmd),
 	}
 	s.encoding = "base64"
-	cmd.Flags().Var(cli.Path(&s.network.path), "genesis", "genesis file of the network, for signing without a node")
-	cmd.Flags().Var(cli.Number(&s.expiry), "expiry", "height of the last block that may contain the transactions; 0: the node's height plus nearly max_lifetime")
+	cmd.Flags().Var(cli.Path(&s.network.path), "genesis", "genesis file of the network, for signing without a peer")
+	cmd.Flags().Var(cli.Number(&s.expiry), "expiry", "height of the last block that may contain the transactions; 0: the peer's height plus nearly max_lifetime")
 	cmd.Flags().Var(cli.Text(&s.encoding, "base64", "hex", "raw"), "encoding", "encoding of the printed transactions: base64, hex or raw")
 	cmd.Args = s.checkArgs
 	cmd.RunE = s.run

@@ -29,7 +29,7 @@ func txWatchCommand() *cobra.Command {
 		Use:   "watch",
 		Short: "Show committed transactions: new ones, from a cursor on, or those of a period",
 		Long: `Show committed transactions in the order of the chain, until interrupted or up to an end.
-The node filters them by sender and by the beginning of the payload. Changes of the rules
+The peer filters them by sender and by the beginning of the payload. Changes of the rules
 and markers are no payloads, and are never shown.
 
 A committed transaction may have failed in the application. Use --results to see that, or
@@ -41,7 +41,7 @@ Each line of JSON has a "checkpoint": give it to --from to continue without a ga
 repeat. It names its chain, so the exit code is 6 if it is from another network or an
 abandoned branch. A plain cursor, as in "next", is HEIGHT or HEIGHT.INDEX, and fits any
 chain. With --progress there are also lines with only these two fields, for blocks without
-a match. If no node has the cursor's block any more, the exit code is 3.`,
+a match. If no peer has the cursor's block any more, the exit code is 3.`,
 		Example: `  peer tx watch --results
   peer tx watch --sender 12D3KooW… --since yesterday --until today
   peer tx watch --from 1 --to 500 --prefix order/ --successful

@@ -6,5 +6,7 @@
 //	64 KiB<!--wire.MaxFrame-->
 //
 // TestConstants evaluates the expression, also if its constants are not exported. Cite only values on which implementations must agree.
+// The table in docs/parameters.md cites its values in the same way.
+//
 // The flag -update rewrites the vectors, and -record records a new exchange between two nodes.
 package spectest

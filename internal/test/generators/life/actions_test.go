@@ -61,7 +61,7 @@ var actions = []action{
 
 func actionNamed(t *testing.T, name string) action {
 	all := slices.Concat(actions, writerActions, tagActions, appActions, snapshotActions, stepDownActions, blockRulesActions, mishapActions, outageActions,
-		smallDiskActions, gossipActions)
+		smallDiskActions, gossipActions, retirementActions)
 	i := slices.IndexFunc(all, func(a action) bool { return a.name == name })
 	if i < 0 {
 		t.Fatalf("there is no action %q", name)

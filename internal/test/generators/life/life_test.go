@@ -13,6 +13,7 @@
 //   - While enough orderers are ready, a transaction is committed, and a ready peer follows the chain (progress_test.go).
 //   - After the last step only the faults among a quorum and some members are healed. These peers commit and agree without an
 //     operator (quorum_test.go), also after lasting outages (outages_test.go).
+//   - Members that were retired while all peers were stopped hold nobody up (retirement_test.go).
 //   - A backlog leaves the ledger's reserve free, and a start needs no space for it (smalldisk_test.go).
 //   - When all peers run, they become ready, commit each acknowledged transaction that has not expired, and fetch the old blocks that
 //     they should keep (progress_test.go).
@@ -84,6 +85,7 @@ func TestLargeLives(t *testing.T) {
 			6, 8, 9, 12, 13, 31, 61,
 			27,   // the orderers have to find each other without their bootstrap peer
 			18,   // a backlog fills a small disk, whose peer then restarts
+			22,   // the only orderer's members are replaced while all peers are stopped
 			689,  // ends with a wiped orderer, which always needs a marker
 			130,  // the only state is put back after a failed restore
 			760,  // two peers join while the only orderer is wrong
@@ -116,8 +118,8 @@ func TestLargeLives(t *testing.T) {
 	if explore.Fixed() && !t.Failed() && (counts["restores"] == 0 || counts["proofs"] == 0) {
 		t.Error("the lives lack restored snapshots, or proofs of results")
 	}
-	if explore.Fixed() && !t.Failed() && (counts[healedQuorums] == 0 || counts[retireAction] == 0) {
-		t.Error("the lives lack a quorum that is healed alone, or a bootstrap peer that is gone")
+	if explore.Fixed() && !t.Failed() && (counts[healedQuorums] == 0 || counts[retireAction] == 0 || counts[replaceMemberAction] == 0) {
+		t.Error("the lives lack a quorum that is healed alone, a bootstrap peer that is gone, or retired members")
 	}
 	if explore.Fixed() && !t.Failed() && (counts[refusedForDisk] == 0 || counts[restartSmallAction] == 0) {
 		t.Error("the lives lack a backlog that fills a small disk, or a restart with it")

@@ -94,7 +94,7 @@ func generateOutages(seed uint64) (setup, []step) {
 			Action: name, Peer: choose(rng, favourite, favourite, rng.IntN(60)), Arg: rng.IntN(720), Millis: rng.IntN(choose(rng, 500, 6000)),
 		})
 	}
-	return s, addSmallDisk(seed, steps)
+	return s, addRetirements(seed, s, addSmallDisk(seed, steps))
 }
 
 func generateOutageSetup(rng *rand.Rand, usesBFT bool) setup {

@@ -18,6 +18,9 @@ const (
 	AttemptTimeout = Patience / 2
 	// retryPause keeps a peer whose agent is down from spinning.
 	retryPause = 50 * time.Millisecond
+	// ordinaryShare divides the signer's time: signatures that are not urgent get a fifth. If each urgent one had to wait for one
+	// of them, a slow HSM would need twice as long for a block, and its peer would lose the lead.
+	ordinaryShare = 5
 )
 
 // DomainTest begins the messages that only show whether a key signs.
@@ -35,6 +38,8 @@ type Signer struct {
 
 	turn     sync.Mutex // held during a signature
 	ordinary sync.Mutex // held by the one signature that is not urgent and wants or has the turn, so that urgent ones wait for no queue
+
+	nextOrdinary time.Time // the earliest start of the next signature that is not urgent; guarded by ordinary
 }
 
 // Await returns when a test signature succeeds, or with the cause of ctx. It calls waiting with each new kind of failure.
@@ -60,18 +65,31 @@ func (s *Signer) Await(ctx context.Context, waiting func(error)) error {
 // Sign returns the verified signature of a message, or does not return. The wait for its turn does not count towards Patience.
 func (s *Signer) Sign(message []byte) block.Signature {
 	isUrgent := slices.ContainsFunc(urgentDomains, func(d block.Domain) bool { return bytes.HasPrefix(message, []byte(d)) })
-	if !isUrgent {
-		s.ordinary.Lock()
-		defer s.ordinary.Unlock()
+	if isUrgent {
+		signature, _ := s.signInTurn(message)
+		return signature
 	}
+
+	s.ordinary.Lock()
+	defer s.ordinary.Unlock()
+	time.Sleep(time.Until(s.nextOrdinary))
+
+	signature, took := s.signInTurn(message)
+	s.nextOrdinary = time.Now().Add((ordinaryShare - 1) * min(took, AttemptTimeout))
+	return signature
+}
+
+// signInTurn waits for the turn, and signs. It also returns how long the successful attempt took.
+func (s *Signer) signInTurn(message []byte) (block.Signature, time.Duration) {
 	s.turn.Lock()
 	defer s.turn.Unlock()
 
 	begun := time.Now()
 	for attempts := 1; ; attempts++ {
+		attemptedAt := time.Now()
 		signature, err := s.Attempt(message)
 		if err == nil {
-			return signature
+			return signature, time.Since(attemptedAt)
 		}
 
 		// A first attempt also fails if this process was suspended during it.

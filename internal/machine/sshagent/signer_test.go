@@ -88,3 +88,25 @@ func TestRequestsOfOthersQueueApartFromVotes(t *testing.T) {
 	}
 	s.Sign([]byte("grapevine alive 1\x00"))
 }
+
+func TestRequestsOfOthersGetAFifthOfTheTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slow = 120 * time.Millisecond
+		s := &Signer{Attempt: func([]byte) (block.Signature, error) {
+			time.Sleep(slow)
+			return block.Signature{}, nil
+		}}
+
+		const probeReply = "grapevine alive 1\x00"
+		for i, step := range []struct {
+			domain block.Domain
+			want   time.Duration
+		}{{probeReply, slow}, {probeReply, 5 * slow}, {block.DomainVote, slow}, {probeReply, 4 * slow}} {
+			begun := time.Now()
+			s.Sign([]byte(step.domain))
+			if took := time.Since(begun); took != step.want {
+				t.Errorf("signature %d took %v, want %v", i, took, step.want)
+			}
+		}
+	})
+}

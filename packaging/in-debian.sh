@@ -88,6 +88,44 @@ without_systemd() {
 pid() { systemctl show -P MainPID grapevine; }
 restarted() { [[ $(pid) != 0 && $(pid) != "$1" ]] && systemctl is-active grapevine; }
 
+agent_pid() { systemctl show -P MainPID grapevine-agent; }
+agent_restarted() { [[ $(agent_pid) != 0 && $(agent_pid) != "$1" ]]; }
+agent_stopped() { [[ $(systemctl show -P ActiveState grapevine-agent) == inactive ]]; }
+time_of() { systemctl show -P "$2TimestampMonotonic" "$1"; }
+
+# key_in_agent follows docs/keys.md with the running peer.
+key_in_agent() {
+	local old agent
+	say 'the key moves into an agent'
+	(umask 077 && peer key export --home "$home" --format openssh >/root/peer.secret)
+	peer key export --home "$home" >/tmp/identity.pub
+	mv /tmp/identity.pub "$home/identity.key"
+	printf '#!/bin/sh\nexec ssh-add /root/peer.secret\n' | install /dev/stdin /etc/grapevine/add-key
+	sed -i '1i key_agent = "/run/grapevine-agent/socket"' "$settings"
+	systemctl enable grapevine-agent
+	systemctl restart grapevine
+	peer tx submit 'signed by the agent' --wait
+
+	say 'a peer whose agent has lost the key gets a new agent'
+	old=$(pid) agent=$(agent_pid)
+	SSH_AUTH_SOCK=/run/grapevine-agent/socket ssh-add -D
+	peer tx submit 'cannot be signed yet'
+	until_so restarted "$old"
+	agent_restarted "$agent" || fail 'the agent was not restarted with the peer'
+	until_so peer tx submit 'signed by a new agent' --wait
+
+	say 'an agent that is killed comes back'
+	agent=$(agent_pid)
+	kill -KILL "$agent"
+	until_so agent_restarted "$agent"
+	until_so peer tx submit 'signed after a kill' --wait
+
+	say 'the agent stops last'
+	systemctl stop grapevine
+	until_so agent_stopped
+	(($(time_of grapevine InactiveEnter) <= $(time_of grapevine-agent ActiveExit))) || fail 'the agent stopped before the peer'
+}
+
 with_systemd() {
 	local old
 	say 'install: nothing starts without a home'
@@ -144,6 +182,7 @@ with_systemd() {
 	[[ -f $settings && $(stat -c %U "$home/identity.key") == grapevine ]] || fail 'the new home is not the service'\''s'
 	systemctl start grapevine
 	[[ $(height) == 0 ]] || fail "the new chain is at $(height)"
+	key_in_agent
 }
 
 "$1"

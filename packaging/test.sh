@@ -11,8 +11,8 @@ fail() {
 say() { printf '\n== %s\n' "$*"; }
 
 [[ $(id -u) == 0 ]] || fail 'only root can make a Debian to install in'
-for program in debootstrap unshare ip; do
-	command -v "$program" >/dev/null || fail "$program is missing: apt-get install debootstrap util-linux iproute2"
+for program in debootstrap unshare ip npm; do
+	command -v "$program" >/dev/null || fail "$program is missing: apt-get install debootstrap util-linux iproute2 npm"
 done
 [[ -z ${1-} || -f $1 ]] || fail "there is no package $1"
 
@@ -39,6 +39,12 @@ packaged() { (cd "$1" && scripts/package.sh --dir "$2" "linux-$arch" >&2 && echo
 
 say 'building the package'
 new=$(packaged . "$work/new")
+
+say 'validating its bills of materials'
+npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$work/validator" \
+	@cyclonedx/cyclonedx-library@10.5.1 ajv@8.21.0 ajv-formats@3.0.1 ajv-formats-draft2019@1.6.1 packageurl-js@2.0.1 spdx-expression-parse@4.0.0
+NODE_PATH=$work/validator/node_modules node packaging/validate.cjs "$work"/new/*.cdx.json
+
 if [[ -n ${1-} ]]; then
 	earlier=$(realpath "$1")
 else
@@ -53,9 +59,9 @@ dpkg --compare-versions "$(dpkg-deb -f "$earlier" Version)" lt "$(dpkg-deb -f "$
 
 # fresh makes a new Debian with both packages in it. What debootstrap fetches is kept.
 fresh() {
-	local kept=dist/debian-bookworm-$arch.tar
+	local kept=dist/debian-bookworm-agent-$arch.tar
 	if [[ ! -f $kept ]]; then
-		debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus bookworm "$work/fetched" >"$work/debootstrap.log" || fail "$(tail "$work/debootstrap.log")"
+		debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,openssh-client bookworm "$work/fetched" >"$work/debootstrap.log" || fail "$(tail "$work/debootstrap.log")"
 		tar -C "$work/fetched" --numeric-owner -cf "$kept.new" . && mv "$kept.new" "$kept"
 	fi
 	mkdir "$work/$1"

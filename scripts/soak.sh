@@ -16,6 +16,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --ledger
        scripts/soak.sh --start DIR
        scripts/soak.sh --orderers
+       scripts/soak.sh --keys
        scripts/soak.sh --schedules [N]
        scripts/soak.sh --model
        scripts/soak.sh --byzantine [N] [--ordering raft] [--kinds KIND,…]
@@ -66,6 +67,10 @@ Usage: scripts/soak.sh --long
                 under load, the leader most often, and comes back, sometimes with its key
                 alone. How long does the next block take? Then 20,000 random schedules of
                 crashes, partitions, thieves and changed orderers, in virtual time
+  --keys        instead of a testnet: four orderers keep their keys in SoftHSM, behind agents that
+                hang, end, lose the key or are slow, and members flood the leader with requests for
+                signatures. One such orderer works beside the last release, and one has a key
+                that is made in the HSM. It needs SoftHSM, OpenSC, and OpenSSH 10.1 or later
   --schedules N instead of a testnet: N new random schedules (default 100000, some twenty
                 minutes) of the core of Byzantine ordering with 4, 5 and 7 orderers
   --model       instead of a testnet: Spin searches a model of Byzantine ordering with four
@@ -250,6 +255,26 @@ figures() {
 	GRAPEVINE_FIGURES=1 GOGC=${GOGC:-400} exec go test -vet=off -count="$runs" -v -cpu 1 -run "$tests" -timeout 0 "${packages[@]}"
 }
 
+# keys runs the tests of agents with SoftHSM. The name of the last record in testdata/released ends with that release's revision.
+keys() {
+	local library=${SOFTHSM_LIBRARY:-/usr/lib/softhsm/libsofthsm2.so} records release
+	[[ -f $library ]] || die "--keys: there is no $library. Install softhsm2, or name its library in SOFTHSM_LIBRARY"
+	command -v pkcs11-tool >/dev/null || die '--keys: there is no pkcs11-tool. Install opensc'
+	[[ $(ssh -V 2>&1) =~ OpenSSH_(10\.[1-9]|1[1-9]) ]] || die "--keys: PATH has $(ssh -V 2>&1), which takes no Ed25519 key from an HSM. conda-forge has a later one"
+
+	records=$(printf '%s\n' testdata/released/*-*/ | sort -V)
+	release=$(basename "${records##*$'\n'}" | cut -d- -f2)
+	earlier=$(mktemp -d)
+	trap 'rm -rf -- "$earlier"' EXIT
+	git archive "$release" | tar -C "$earlier" -xf -
+	go build -C "$earlier" -buildvcs=false -o peer ./cmd/peer
+
+	GRAPEVINE_SOAK=1 GRAPEVINE_FIGURES=1 go test -count=1 -v -run 'InAgents|SlowSigners|WithAnAgent|WithoutASecret|ThroughItsAgent' -timeout 30m ./cmd/peer \
+		-softhsm "$library" -earlier-peer "$earlier/peer"
+	PKCS11_LIBRARY=$library go test -count=1 -run '^TestSoakCommands$/^hsm' ./cmd/internal/manualtest
+	exit
+}
+
 # orderers kills real orderers, and plays many schedules in virtual time.
 orderers() {
 	local code=0
@@ -423,6 +448,7 @@ while (($#)); do
 	--ledger) alone "$@" && GRAPEVINE_SOAK=1 exec go test -count=1 -v -run '^TestLargeKill|KilledAtAnyMoment' -timeout 60m ./ledger ./cmd/peer ;;
 	--figures) figures "${@:2}" ;;
 	--orderers) alone "$@" && orderers ;;
+	--keys) alone "$@" && keys ;;
 	--schedules)
 		(($# <= 2)) && [[ ${2-1} =~ ^[1-9][0-9]*$ ]] || die "--schedules wants a number, and nothing after it"
 		GOGC=800 exec go test -count=1 -v -run '^TestRandomSchedules$' -timeout 0 ./internal/ordering/bft -schedules "${2-100000}" -first-seed "$(date +%s)000"

@@ -31,6 +31,7 @@ jobs:
           - --figures 10 '^Test([^S]|S[^o]|So[^a])' # all other tests
           - --flips
           - --follower
+          - --keys
           - --ledger
           - --linearizable
           - --lives 30m
@@ -60,6 +61,14 @@ jobs:
       - run: .ci/install
       - if: matrix.arguments == '--model'
         run: apt-get update -q && apt-get install -qy --no-install-recommends spin
+      - if: matrix.arguments == '--keys'
+        run: apt-get update -q && apt-get install -qy --no-install-recommends softhsm2 opensc
+      - if: matrix.arguments == '--keys'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - if: matrix.arguments == '--keys'
+        run: micromamba create -y -p /opt/openssh -c conda-forge 'openssh>=10.1' && echo /opt/openssh/bin >>"$GITHUB_PATH"
       - run: scripts/soak.sh ${{ matrix.arguments }}
 
   against:

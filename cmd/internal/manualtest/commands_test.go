@@ -91,6 +91,9 @@ func TestSoakCommands(t *testing.T) {
 			if slices.Contains(thirdPartyScripts, filepath.Base(script)) && !*withThirdParty {
 				t.Skip("scripts/soak.sh --manual runs it")
 			}
+			if filepath.Base(script) == "hsm.sh" && os.Getenv("PKCS11_LIBRARY") == "" {
+				t.Skip("scripts/soak.sh --keys runs it")
+			}
 
 			ports, err := local.FreePorts(16)
 			if err != nil {

@@ -20,7 +20,7 @@ var runElsewhere = map[string]struct{ file, test string }{
 // notRun lists the pages and sections whose commands no test runs as they are written. A table in docs/testing.md gives the reasons.
 var notRun = []string{
 	"docs/install.md", "docs/containers.md", "docs/benchmarks.md", "docs/embedding.md#the-module", "docs/ansible.md",
-	"docs/keys.md#an-orderer-whose-key-is-made-in-the-hsm", "docs/keys.md#with-systemd",
+	"docs/keys.md#with-systemd",
 }
 
 var runLine = regexp.MustCompile(`(?m)^\t?(?:run|follow|observe) (\S+ \d+)(?: >block\.out)?$`)

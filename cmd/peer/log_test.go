@@ -16,6 +16,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/test/testkit"
 )
 
 // logReader is the reader of a log, which can end or stop reading.
@@ -78,7 +79,7 @@ func TestLogGoesOnWithoutItsReader(t *testing.T) {
 		synctest.Wait()
 		log.Info("three")
 		log.Info("four")
-		says("xx", "xx", "xx", `msg="log lines lost" lines=2`, "msg=three", "msg=four")
+		says("xx", `msg="log lines lost" lines=2`, "xx", "xx", "msg=three", "msg=four")
 	})
 }
 
@@ -110,6 +111,36 @@ func TestSlowReaderDoesNotSetThePaceOfTheWriter(t *testing.T) {
 			out.flush()
 			if limit := logTimeout + time.Since(begun)/logWaitShare; waited > limit || reader.lines.Load() != lines {
 				t.Errorf("with pauses of %v the writer waits for %v, want at most %v; %d lines are written", pause, waited, limit, reader.lines.Load())
+			}
+		})
+	}
+}
+
+// narrowReader takes 16 KiB a second.
+type narrowReader struct{ testkit.Buffer }
+
+func (r *narrowReader) Write(text []byte) (int, error) {
+	time.Sleep(time.Duration(len(text)) * time.Second / (16 << 10))
+	return r.Buffer.Write(text)
+}
+
+func TestSlowReaderGetsTheEndOfTheLog(t *testing.T) {
+	for name, c := range map[string]struct{ lines, notices int }{"a backlog": {500, 0}, "a full queue": {2000, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			var reader narrowReader
+			out := newLossyLog(&reader, "text")
+			for range 10 { // uses up the writer's patience
+				fmt.Fprintln(out, strings.Repeat("x", 4000))
+			}
+			for range c.lines {
+				fmt.Fprintln(out, strings.Repeat("x", 1000))
+			}
+			fmt.Fprintln(out, "stopped")
+			out.flush()
+
+			log := reader.String()
+			if notices := strings.Count(log, "log lines lost"); !strings.HasSuffix(log, "x\nstopped\n") || notices != c.notices {
+				t.Errorf("%s: the log has %d bytes and %d notices, and ends with %q", name, len(log), notices, log[len(log)-20:])
 			}
 		})
 	}

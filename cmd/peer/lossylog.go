@@ -15,18 +15,22 @@ const (
 	logWaitShare = 50
 	// maxQueuedLog bounds the bytes that wait for a slow reader: some thousand lines.
 	maxQueuedLog = 1 << 20
+	// maxLogWrite is the most that Linux writes to a pipe whole or not at all. So a log that ends early ends with a whole line.
+	maxLogWrite = 4096
 )
 
 // lossyLog writes log lines, and does not let their reader set the caller's pace. While the reader keeps up, a line is written
-// before Write returns, so a crash of the process loses none. Otherwise lines wait in a queue. Those that do not fit, or whose
-// write fails, are lost, and a notice before the next line counts them.
+// before Write returns, so a crash of the process loses none. Otherwise lines wait in a queue. If it is full, the oldest are lost, since
+// the last lines say why a peer has ended. So are those whose write fails. A notice in their place counts them.
 type lossyLog struct {
 	out    io.Writer
 	format string // of notices
 
 	mu        sync.Mutex
-	queue     []byte        // lines that the writing goroutine has not taken yet
-	queued    int           // number of lines that are lost if the write of queue fails
+	queue     [][]byte      // lines that the writing goroutine has not taken yet
+	size      int           // bytes in queue
+	enqueued  int           // number of all lines
+	finished  int           // number of lines that have been written or lost
 	lost      int           // number of lost lines that no notice has reported yet
 	drained   chan struct{} // closed when that goroutine ends; nil: none runs
 	waitsPaid time.Time     // when the waits so far will be within logWaitShare
@@ -49,18 +53,19 @@ func (l *lossyLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// enqueue queues a line, or counts it as lost. If no earlier line is still being written, it returns what to wait for, and how long.
+// enqueue queues a line. If no earlier line is still being written, it returns what to wait for, and how long.
 func (l *lossyLog) enqueue(line []byte) (drained <-chan struct{}, allowance time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.queue) >= maxQueuedLog {
+	for l.size >= maxQueuedLog {
+		l.dequeue()
 		l.lost++
-		return nil, 0
+		l.finished++
 	}
 
-	l.queueNotice()
-	l.queue = append(l.queue, line...)
-	l.queued++
+	l.queue = append(l.queue, bytes.Clone(line))
+	l.size += len(line)
+	l.enqueued++
 	if l.drained != nil {
 		return nil, 0
 	}
@@ -73,17 +78,25 @@ func (l *lossyLog) enqueue(line []byte) (drained <-chan struct{}, allowance time
 	return l.drained, logTimeout - debt/logWaitShare
 }
 
-// queueNotice queues a line about the lost ones, if there are any. The caller holds mu.
-func (l *lossyLog) queueNotice() {
-	if l.lost == 0 {
-		return
-	}
+// dequeue removes the oldest line. The caller holds mu.
+func (l *lossyLog) dequeue() []byte {
+	line := l.queue[0]
+	l.queue[0], l.queue = nil, l.queue[1:]
+	l.size -= len(line)
+	return line
+}
 
-	var notice bytes.Buffer
-	newLogger(&notice, l.format, new(slog.LevelVar)).Warn("log lines lost", "lines", l.lost)
-	l.queue = append(l.queue, notice.Bytes()...)
-	l.queued += l.lost // if the notice is lost, its lines count as lost again
-	l.lost = 0
+// takeText returns the text of the next write, and its number of queued lines. It begins with a notice of the lost ones. The caller holds mu.
+func (l *lossyLog) takeText() (_ []byte, lines int) {
+	var text bytes.Buffer
+	if l.lost > 0 {
+		newLogger(&text, l.format, new(slog.LevelVar)).Warn("log lines lost", "lines", l.lost)
+	}
+	for len(l.queue) > 0 && (lines == 0 || text.Len()+len(l.queue[0]) <= maxLogWrite) {
+		text.Write(l.dequeue())
+		lines++
+	}
+	return text.Bytes(), lines
 }
 
 // drain writes the queue until it is empty.
@@ -91,13 +104,17 @@ func (l *lossyLog) drain() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(l.queue) > 0 {
-		text, lines := l.queue, l.queued
-		l.queue, l.queued = nil, 0
+		reported := l.lost
+		text, lines := l.takeText()
 
 		l.mu.Unlock()
 		_, err := l.out.Write(text)
 		l.mu.Lock()
-		if err != nil {
+
+		l.finished += lines
+		if err == nil {
+			l.lost -= reported
+		} else {
 			l.lost += lines
 		}
 	}
@@ -105,13 +122,20 @@ func (l *lossyLog) drain() {
 	l.drained = nil
 }
 
-// flush waits until the queued lines are written, or for logTimeout.
+// flush waits until the lines so far are written, or the reader has taken none for logTimeout.
 func (l *lossyLog) flush() {
 	l.mu.Lock()
-	drained := l.drained
-	l.mu.Unlock()
-	if drained != nil {
+	defer l.mu.Unlock()
+	for goal := l.enqueued; l.finished < goal; {
+		drained, before := l.drained, l.finished
+
+		l.mu.Unlock()
 		awaitClosed(drained, logTimeout)
+		l.mu.Lock()
+
+		if l.finished == before {
+			return
+		}
 	}
 }
 

@@ -93,3 +93,20 @@ func TestOrdererWithAnOldHomeForgetsNoMemberWhileItWaits(t *testing.T) {
 		}
 	})
 }
+
+func TestOrdererStoresAMemberAgainThatReturnsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newRetiringNetwork(t, 3, 2)
+		defer w.stop()
+		w.startNodes(0, 1)
+		w.commitAndLinger(1, "without member 2")
+		time.Sleep(10 * time.Second) // just after one of the saves, which are a minute apart by now
+
+		w.startNodes(2)
+		time.Sleep(5 * time.Second)
+		w.stopNodes(0, 1, 2)
+
+		w.startNodes(0, 2)
+		w.commitAndLinger(2, "without member 1")
+	})
+}

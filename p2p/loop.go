@@ -143,9 +143,7 @@ func (h *Host) handle(now time.Time, ev any) error {
 		if h.pairings.links[ev.link.id] != nil { // the link may have ended meanwhile
 			h.admission.joinMembership(now, ev.link)
 		}
-		if h.cfg.Network.isOrderer(ev.link.remote()) {
-			h.saveSoon()
-		}
+		h.saveSoon()
 	case membershipReceived:
 		if d, ok := ev.msg.(*membership.Delta); ok { // the rules may have changed since checkRecords
 			d.Records = h.cfg.Network.admittedRecords(d.Records)

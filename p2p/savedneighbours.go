@@ -130,7 +130,7 @@ func contactsOf(list []peer.AddrInfo) (contacts []membership.Contact) {
 	return contacts
 }
 
-// saveSoon restarts the intervals between saves, since there may be a new address of an orderer.
+// saveSoon restarts the intervals between saves, since there may be a new address of an orderer, or a member that was forgotten has returned.
 func (h *Host) saveSoon() {
 	select {
 	case h.saveDue <- struct{}{}:

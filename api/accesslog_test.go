@@ -34,7 +34,7 @@ func TestEachOperationHasOneLineAlsoWithoutAuthentication(t *testing.T) {
 		apipbconnect.NodeSetTagsProcedure:        `{"set":{"role":"a\nlevel=ERROR msg=forged"}}`,
 		apipbconnect.NodeStepDownProcedure:       `{}`,
 		apipbconnect.NodeFreezeOrdererProcedure:  `{}`,
-		apipbconnect.NodeSubmitRecoveryProcedure: `{}`,
+		apipbconnect.NodeSubmitRecoveryProcedure: `{"blocks":["bm8gYmxvY2s="]}`,
 		"/v1/events":                             `{"name":"deploy","payload":"c2VjcmV0"}`,
 	} {
 		r := w.request(http.MethodPost, route, body)
@@ -54,6 +54,26 @@ func TestEachOperationHasOneLineAlsoWithoutAuthentication(t *testing.T) {
 	if strings.Contains(log.String(), "\nlevel=ERROR") {
 		t.Errorf("a client has forged a line:\n%s", &log)
 	}
+}
+
+func TestOnlyARecoveryWithNewBlocksHasALine(t *testing.T) {
+	var log testkit.Buffer
+	w := newWorld(t, func(c *Config) {
+		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		c.Recovery = &recoveryStub{}
+	})
+	seal := &block.Seal{Kind: block.SealByAdministrators, Signers: 1, Signatures: make([]block.Signature, 1)}
+	known := w.grow(w.tx("one"))
+	next := block.New(w.orderer.SignHeader(block.Draft(known.Genesis, block.Limits{}, known.Tip(), 1, w.orderer.Public(), nil)), nil)
+
+	client := Dial(w.server.Addr())
+	client.SubmitRecovery(t.Context(), nil) // as a command checks its scope
+	for _, b := range []*block.Block{known, next} {
+		testkit.NoError(t, client.SubmitRecovery(t.Context(), [][]byte{block.AppendSeal(b.Bytes(), seal)}))
+	}
+
+	wantLogLine(t, log.String(), `SubmitRecovery`)
+	wantLogLine(t, log.String(), `api operation.* height=2 id=`+next.ID().String()+` outcome=done`)
 }
 
 func TestRefusalsNameTheClientAndNoSecret(t *testing.T) {

@@ -49,7 +49,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		ctx = execution.WithClient(ctx, cmp.Or(client.Name, from.String()))
 		ctx = context.WithValue(ctx, requesterKey{}, requester{pattern, client.Name, r.RemoteAddr})
 		if isProfile := strings.HasPrefix(pattern, "GET /debug/pprof/"); isProfile { // it changes nothing, but shows the node's insides
-			s.accessLog.operation(ctx, new(error))
+			s.accessLog.operation(ctx, new(error), "path", clipped(r.URL.Path))
 		}
 		if client.Scope >= access.Read {
 			h.Set(apicall.NetworkHeader, s.network)

@@ -102,24 +102,39 @@ func (n *node) DraftRecovery(_ context.Context, req *connect.Request[apipb.Draft
 }
 
 // SubmitRecovery implements apipbconnect.NodeHandler.
-func (n *node) SubmitRecovery(ctx context.Context, req *connect.Request[apipb.SubmitRecoveryRequest]) (_ *connect.Response[apipb.SubmitRecoveryResponse], err error) {
-	defer n.accessLog.operation(ctx, &err, "blocks", len(req.Msg.Blocks))
-	if count := len(req.Msg.Blocks); count == 0 || count > maxRecoveryBlocks {
+func (n *node) SubmitRecovery(ctx context.Context, req *connect.Request[apipb.SubmitRecoveryRequest]) (*connect.Response[apipb.SubmitRecoveryResponse], error) {
+	if count := len(req.Msg.Blocks); count == 0 || count > maxRecoveryBlocks { // peer chain recover checks its scope in this way
 		return nil, invalid("%d blocks: want 1 to %d", count, maxRecoveryBlocks)
 	}
-	var blocks []chain.Sealed
-	for _, raw := range req.Msg.Blocks {
-		b, seal, err := block.DecodeSealed(raw)
-		if err != nil {
-			return nil, invalid("blocks: %w", err)
-		}
-		blocks = append(blocks, chain.Sealed{Block: b, Seal: seal})
+
+	heightBefore := n.cfg.Ledger.Tip().Height
+	last, err := n.appendRecovery(ctx, req.Msg.Blocks)
+	if isRepeated := err == nil && last.Height <= heightBefore; !isRepeated { // any client can send blocks that the node has
+		n.accessLog.operation(ctx, &err, "blocks", len(req.Msg.Blocks), "height", last.Height, "id", last.ID.String())
 	}
-	if n.cfg.Recovery == nil {
-		return nil, refused(errNoRecovery)
-	}
-	if err := n.cfg.Recovery.Recover(ctx, blocks); err != nil {
-		return nil, refused(err)
+	if err != nil {
+		return nil, err
 	}
 	return connect.NewResponse(&apipb.SubmitRecoveryResponse{Height: n.cfg.Ledger.Tip().Height}), nil
+}
+
+// appendRecovery appends encoded blocks that the administrators have sealed, and returns the last one.
+func (n *node) appendRecovery(ctx context.Context, encoded [][]byte) (last block.Tip, _ error) {
+	var blocks []chain.Sealed
+	for _, raw := range encoded {
+		b, seal, err := block.DecodeSealed(raw)
+		if err != nil {
+			return last, invalid("blocks: %w", err)
+		}
+		blocks = append(blocks, chain.Sealed{Block: b, Seal: seal})
+		last = block.Tip{Height: b.Height, ID: b.ID()}
+	}
+
+	if n.cfg.Recovery == nil {
+		return last, refused(errNoRecovery)
+	}
+	if err := n.cfg.Recovery.Recover(ctx, blocks); err != nil {
+		return last, refused(err)
+	}
+	return last, nil
 }

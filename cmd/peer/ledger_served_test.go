@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -26,6 +27,8 @@ type liar struct {
 	raw     [][]byte
 	names   []string // the IDs that the node claims for its blocks; nil: the correct ones
 	lost    bool     // the node finds no block by its ID
+
+	lookups *sync.WaitGroup // if not nil, a lookup by ID is answered only when this many have come
 }
 
 func (l *liar) GetStatus(context.Context, *connect.Request[apipb.GetStatusRequest]) (*connect.Response[apipb.GetStatusResponse], error) {
@@ -58,6 +61,10 @@ func (l *liar) WatchBlocks(_ context.Context, _ *connect.Request[apipb.WatchBloc
 }
 
 func (l *liar) GetBlock(_ context.Context, r *connect.Request[apipb.GetBlockRequest]) (*connect.Response[apipb.GetBlockResponse], error) {
+	if l.lookups != nil {
+		l.lookups.Done()
+		l.lookups.Wait()
+	}
 	for i := range l.raw {
 		if h := l.header(i); h.Id == r.Msg.Id && !l.lost {
 			return connect.NewResponse(&apipb.GetBlockResponse{Block: &apipb.Block{Header: h}}), nil
@@ -104,20 +111,24 @@ func TestVerifyServedNamesTheFirstThingWrong(t *testing.T) {
 	}
 	forged := tx(4).TxFields
 	forged.Nonce++
+	var twoLookups sync.WaitGroup
+	twoLookups.Add(2)
 	for name, c := range map[string]struct {
 		liar liar
 		says string // part of the expected error; "": the chain is valid
 	}{
-		"a good chain":     {liar{raw: [][]byte{first.Bytes(), second.Bytes()}}, ""},
-		"an empty chain":   {liar{}, ""},
-		"cut off":          {liar{raw: [][]byte{first.Bytes(), second.Bytes()[:100]}}, "height 2: block: malformed signed header"},
-		"other payload":    {liar{raw: [][]byte{flipped(first, block.SignedHeaderSize+54), second.Bytes()}}, "height 1: block"},
-		"other signature":  {liar{raw: [][]byte{flipped(first, block.HeaderSize)}}, "height 1: header at height 1: wrong signature"},
-		"other parent":     {liar{raw: [][]byte{first.Bytes(), make2(key, block.Tip{Height: 1, ID: block.ID{7}}, tx(3)).Bytes()}}, "fork: its parent is 07000000"},
-		"other producer":   {liar{raw: [][]byte{make2(other, block.Tip{ID: g.ID()}, tx(1)).Bytes()}}, "not by the orderer " + g.Ordering.Orderer},
-		"forged tx":        {liar{raw: [][]byte{make2(key, block.Tip{ID: g.ID()}, forged.WithSignature(tx(4).Signature)).Bytes()}}, "wrong signature for sender"},
-		"another name":     {liar{raw: [][]byte{first.Bytes()}, names: []string{strings.Repeat("ab", 32)}}, "the node reports the ID abab"},
-		"lost in an index": {liar{raw: [][]byte{first.Bytes()}, lost: true}, "looking the block up by its ID"},
+		"a good chain":                 {liar{raw: [][]byte{first.Bytes(), second.Bytes()}}, ""},
+		"no round trip for each block": {liar{raw: [][]byte{first.Bytes(), second.Bytes()}, lookups: &twoLookups}, ""},
+		"two faults":                   {liar{raw: [][]byte{first.Bytes(), second.Bytes()[:100]}, lost: true}, "height 1: looking the block up"},
+		"an empty chain":               {liar{}, ""},
+		"cut off":                      {liar{raw: [][]byte{first.Bytes(), second.Bytes()[:100]}}, "height 2: block: malformed signed header"},
+		"other payload":                {liar{raw: [][]byte{flipped(first, block.SignedHeaderSize+54), second.Bytes()}}, "height 1: block"},
+		"other signature":              {liar{raw: [][]byte{flipped(first, block.HeaderSize)}}, "height 1: header at height 1: wrong signature"},
+		"other parent":                 {liar{raw: [][]byte{first.Bytes(), make2(key, block.Tip{Height: 1, ID: block.ID{7}}, tx(3)).Bytes()}}, "fork: its parent is 07000000"},
+		"other producer":               {liar{raw: [][]byte{make2(other, block.Tip{ID: g.ID()}, tx(1)).Bytes()}}, "not by the orderer " + g.Ordering.Orderer},
+		"forged tx":                    {liar{raw: [][]byte{make2(key, block.Tip{ID: g.ID()}, forged.WithSignature(tx(4).Signature)).Bytes()}}, "wrong signature for sender"},
+		"another name":                 {liar{raw: [][]byte{first.Bytes()}, names: []string{strings.Repeat("ab", 32)}}, "the node reports the ID abab"},
+		"lost in an index":             {liar{raw: [][]byte{first.Bytes()}, lost: true}, "looking the block up by its ID"},
 	} {
 		c.liar.genesis = g
 		res, err := verifyServed(t.Context(), credentialFlags(new(cobra.Command)), c.liar.serve(t), func(uint64, uint64) {})

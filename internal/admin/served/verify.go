@@ -1,6 +1,7 @@
 package served
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,9 @@ import (
 // Verify verifies the blocks that a node serves, up to the height in its status. First are the rules for the network's first block. The error
 // matches errkind.ErrInvalid if the chain has a fault.
 func Verify(ctx context.Context, client *api.Client, s *apipb.GetStatusResponse, first *chain.Rules, progress func(height, tip uint64)) (archive.Verified, error) {
+	ctx, cancel := context.WithCancel(ctx) // ends the lookups after a fault
+	defer cancel()
+
 	v := verifier{client: client, progress: progress, state: chain.New(first)}
 	err := v.run(ctx, s)
 	return v.res, err
@@ -27,7 +31,11 @@ type verifier struct {
 	progress func(height, tip uint64)
 	state    *chain.State // after the last verified block
 	res      archive.Verified
+	lookups  []chan error // the outcomes of the lookups that are under way, oldest first
 }
+
+// maxLookups is the number of blocks that are looked up at a time, so that a distant node does not cost a round trip for each.
+const maxLookups = 32
 
 func (v *verifier) run(ctx context.Context, s *apipb.GetStatusResponse) error {
 	if s.Base > 1 { // the node lacks the blocks below
@@ -44,11 +52,15 @@ func (v *verifier) run(ctx context.Context, s *apipb.GetStatusResponse) error {
 			return err
 		}
 		if err := v.check(ctx, served); err != nil {
-			return errkind.Invalidf("height %d: %w", v.state.Tip.Height+1, err)
+			earlierFault := v.awaitLookups(0)
+			return cmp.Or(earlierFault, errkind.Invalidf("height %d: %w", v.state.Tip.Height+1, err))
 		}
 		v.progress(v.state.Tip.Height, s.Height)
 		if v.state.Tip.Height == s.Height {
-			return nil
+			return v.awaitLookups(0)
+		}
+		if err := v.awaitLookups(maxLookups - 1); err != nil {
+			return err
 		}
 	}
 	return errors.New("the stream of blocks ended")
@@ -95,17 +107,37 @@ func (v *verifier) check(ctx context.Context, served *apipb.Block) error {
 	if err != nil {
 		return err
 	}
-	found, err := v.client.Block(ctx, &apipb.GetBlockRequest{Id: b.ID().String(), Txs: api.TxsNone})
-	if err != nil {
-		return fmt.Errorf("looking the block up by its ID: %w", err)
-	}
-	if found.Header.GetHeight() != b.Height {
-		return fmt.Errorf("the node finds the block's ID at height %d", found.Header.GetHeight())
-	}
+
+	outcome := make(chan error, 1)
+	go func() { outcome <- lookUp(ctx, v.client, next.Tip) }()
+	v.lookups = append(v.lookups, outcome)
+
 	v.state = next
 	v.res.Tip = next.Tip
 	v.res.Blocks++
 	v.res.Txs += uint64(len(b.Txs))
 	v.res.Bytes += uint64(len(raw))
+	return nil
+}
+
+// awaitLookups waits until at most a number of lookups are left, and returns the first error.
+func (v *verifier) awaitLookups(left int) error {
+	for ; len(v.lookups) > left; v.lookups = v.lookups[1:] {
+		if err := <-v.lookups[0]; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lookUp checks that a node finds a block by its ID.
+func lookUp(ctx context.Context, client *api.Client, b block.Tip) error {
+	found, err := client.Block(ctx, &apipb.GetBlockRequest{Id: b.ID.String(), Txs: api.TxsNone})
+	if err != nil {
+		return errkind.Invalidf("height %d: looking the block up by its ID: %w", b.Height, err)
+	}
+	if found.Header.GetHeight() != b.Height {
+		return errkind.Invalidf("height %d: the node finds the block's ID at height %d", b.Height, found.Header.GetHeight())
+	}
 	return nil
 }

@@ -23,14 +23,11 @@ func LoadKey(path string) (Key, error) {
 		return Key{}, fmt.Errorf("key %s is a directory: name the key's file in it", path)
 	}
 	seed, err := readSeed(path)
-	if _, isPublic := errors.AsType[*keytext.NoSecret](err); isPublic { // its mode does not matter
+	if err != nil { // the mode of a file without a secret does not matter
 		return Key{}, err
 	}
 	if err := checkMode(info); err != nil {
 		return Key{}, fmt.Errorf("key %s has mode %04o, %w", path, info.Mode().Perm(), err)
-	}
-	if err != nil {
-		return Key{}, err
 	}
 	return NewKey(seed), nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,6 +21,7 @@ import (
 	"grapevine/internal/text/errkind"
 	"grapevine/internal/text/keytext"
 	"grapevine/testnet/local"
+	"grapevine/testnet/traffic"
 )
 
 // keyFlag adds the flag --key, whose default can be set by an environment variable.
@@ -30,41 +32,70 @@ func keyFlag(cmd *cobra.Command) *string {
 	return &path
 }
 
+// clientKey signs a client's transactions, with a private key or through the user's ssh-agent.
+type clientKey struct {
+	path    string
+	private sig.Key         // zero if the agent signs
+	agent   *sshagent.Agent // nil: there is a private key
+}
+
 // loadClientKey reads the key of --key. If the file does not exist, it creates a key and says so, since the path may be
 // mistyped. It creates none for a network with a list of writers, which cannot have a new key.
-func loadClientKey(cmd *cobra.Command, path string, hasWriters func() bool) (sig.Key, error) {
+func loadClientKey(cmd *cobra.Command, path string, hasWriters func() bool) (clientKey, error) {
 	_, err := os.Stat(path)
 	isMissing := errors.Is(err, fs.ErrNotExist)
 	if isMissing && hasWriters() {
-		return sig.Key{}, errkind.Refusedf("the key file %s does not exist, and a new key is not a writer in this network: "+
+		return clientKey{}, errkind.Refusedf("the key file %s does not exist, and a new key is not a writer in this network: "+
 			"name a writer's key file with --key%s", path, testnetKeyHint(cmd))
 	}
 
 	key, err := sig.LoadOrCreateKey(path)
 	if noSecret, needsAgent := errors.AsType[*keytext.NoSecret](err); needsAgent {
-		return clientKeyInAgent(cmd, path, noSecret.Public)
+		return clientKeyInAgent(cmd.Context(), path, noSecret.Public)
 	}
 	if err == nil && isMissing {
 		fmt.Fprintf(cmd.ErrOrStderr(), "created a new key in %s: the sender is %s\n", path, genesis.PeerID(key.Public()))
 	}
-	return key, err
+	return clientKey{path: path, private: key}, err
 }
 
-// clientKeyInAgent returns a key that signs through the user's ssh-agent. A signature that fails ends the process.
-func clientKeyInAgent(cmd *cobra.Command, path string, public block.PublicKey) (sig.Key, error) {
-	agent, err := sshagent.OfUser(public)
+// agentTimeout is how long a command waits for an answer of the user's agent, which may ask for a confirmation.
+const agentTimeout = time.Minute
+
+func clientKeyInAgent(ctx context.Context, path string, public block.PublicKey) (clientKey, error) {
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
+	agent, err := sshagent.OfUser(ctx, public)
 	if err != nil {
-		return sig.Key{}, fmt.Errorf("key %s is a public key or has a passphrase, so ssh-agent must sign: %w", path, err)
+		return clientKey{}, fmt.Errorf("key %s is a public key or has a passphrase, so ssh-agent must sign: %w", path, err)
 	}
 
-	return sig.Key(signer.External(public, func(message []byte) block.Signature {
-		signature, err := agent.Sign(message)
-		if err != nil {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s: key %s: %v; transactions that it has signed before may be committed\n", cmd.CommandPath(), path, err)
-			os.Exit(cli.ExitFailed)
+	agent.Timeout = agentTimeout
+	return clientKey{path: path, agent: agent}, nil
+}
+
+// sign returns a transaction for each line, in the network and with the expiry of a signer that has no key.
+func (k clientKey) sign(ctx context.Context, network traffic.Signer, lines []traffic.Line) ([]*block.Tx, error) {
+	var failure error // of the last signature, whose transaction is then discarded
+	network.Key = k.private
+	if k.agent != nil {
+		network.Key = sig.Key(signer.External(k.agent.Public, func(message []byte) (signature block.Signature) {
+			signature, failure = k.agent.SignContext(ctx, message)
+			return signature
+		}))
+	}
+
+	txs := make([]*block.Tx, len(lines))
+	for i, line := range lines {
+		txs[i] = network.Sign(line.Payload)
+		switch {
+		case failure != nil && ctx.Err() != nil:
+			return nil, context.Cause(ctx)
+		case failure != nil:
+			return nil, fmt.Errorf("signing line %d with the key %s: %w", max(line.Number, 1), k.path, failure)
 		}
-		return signature
-	})), nil
+	}
+	return txs, nil
 }
 
 // testnetKeyHint returns the end of a sentence that names a writer's key, if a command connects to a testnet's peer.

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/peer/internal/systemd"
 	"grapevine/internal/home/identity"
 	"grapevine/internal/machine/signer"
 	"grapevine/internal/machine/sshagent"
@@ -35,7 +36,7 @@ func (s *settings) agentOf(home string, key sig.Key, name string) (*sshagent.Age
 
 // useAgent lets a node sign through its agent, if it has one. It returns when the agent signs, or ctx is done. If the agent fails later,
 // the node logs why, and the process exits.
-func (s *settings) useAgent(ctx context.Context, cfg *node.Config, flushLog func()) error {
+func (s *settings) useAgent(ctx context.Context, cfg *node.Config, supervisor *systemd.Notifier, flushLog func()) error {
 	agent, err := s.agentOf(cfg.Dir, cfg.Key, filepath.Join(cfg.Dir, keyFile))
 	if agent == nil {
 		return err
@@ -50,9 +51,15 @@ func (s *settings) useAgent(ctx context.Context, cfg *node.Config, flushLog func
 	}}
 	cfg.Key = sig.Key(signer.External(agent.Public, through.Sign))
 
-	isStopped := through.Await(ctx, func(err error) { log.Warn("waiting for the key's agent", "err", err) }) != nil
-	if !isStopped {
-		log.Info("the key's agent signs")
+	waiting := func(err error) {
+		log.Warn("waiting for the key's agent", "err", err)
+		supervisor.Status("waiting for the key's agent: " + err.Error())
 	}
+	if isStopped := through.Await(ctx, waiting) != nil; isStopped {
+		return nil
+	}
+
+	log.Info("the key's agent signs")
+	go through.Watch(ctx)
 	return nil
 }

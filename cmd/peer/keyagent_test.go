@@ -1,12 +1,14 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/machine/sshagent"
 	"grapevine/internal/test/testkit"
 )
 
@@ -20,6 +22,11 @@ func TestHomeWithoutASecretIsMadeCheckedAndRestored(t *testing.T) {
 
 	peer(t, "init", "--home", home, "--key", public).Want(t, cli.ExitFailed, "is a public key", "key_agent")
 	peer(t, "init", "--home", home, "--key-agent", agent.socket).Want(t, cli.ExitUsage, "is a private key")
+	twoKeys := filepath.Join(dir, "two.pub")
+	testkit.NoError(t, os.WriteFile(twoKeys, []byte(strings.Repeat(clitest.Read(t, public), 2)), 0o644))
+	if r := peer(t, "init", "--home", home, "--key", twoKeys); r.Code == cli.ExitOK || strings.Contains(r.Err, "mode 0644") {
+		t.Errorf("a file with two public keys gives the code %d, and %q", r.Code, r.Err)
+	}
 	peer(t, "key", "export", "--home", source, "--format", "pkcs8").Want(t, cli.ExitRefused, "no secret")
 	inited(t, "--home", home, "--key", public, "--key-agent", agent.socket, "--api", "off", "--listen", "/ip4/127.0.0.1/udp/0/quic-v1")
 	if out := peer(t, "check", "--home", home).Out; !strings.Contains(out, "it takes") {
@@ -32,6 +39,24 @@ func TestHomeWithoutASecretIsMadeCheckedAndRestored(t *testing.T) {
 	peer(t, "restore", filepath.Join(dir, "backup"), "--home", restored).Want(t, cli.ExitOK)
 	if got, want := clitest.Read(t, restored, keyFile), clitest.Read(t, public); got != want {
 		t.Errorf("the restored key is %q, want %q", got, want)
+	}
+}
+
+func TestFailedSignatureLeavesTheUnsentLinesInTheRejects(t *testing.T) {
+	testkit.Slow(t)
+	n := newTestnet(t, 1, "--max-tx-bytes", "512KiB")
+	home := filepath.Join(t.TempDir(), "writer")
+	inited(t, "--home", home)
+	agent := moveKeyIntoAgent(t, home)
+
+	unsent := "before\n" + strings.Repeat("x", sshagent.MaxMessage) + "\nafter\n"
+	clitest.Write(t, strings.Repeat("sent\n", submitBatch)+unsent, home, "lines")
+	submit := program.Command(t, "tx", "submit", "--file", filepath.Join(home, "lines"), "--rejects", filepath.Join(home, "rest"),
+		"--dir", n.dir, "--key", filepath.Join(home, keyFile), "-o", "json")
+	r := runWith(t, "SSH_AUTH_SOCK="+agent.socket, submit).Want(t, cli.ExitFailed, "signing line 1002", "signs at most")
+
+	if rest := clitest.Read(t, home, "rest"); rest != unsent || !strings.Contains(r.Out, `"accepted":1000`) {
+		t.Errorf("the rejects have %d bytes, want %d; the output ends with %q", len(rest), len(unsent), r.Out[max(0, len(r.Out)-200):])
 	}
 }
 

@@ -200,9 +200,9 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 }
 
 // key returns the signing key. There is none with --signed.
-func (s submission) key(cmd *cobra.Command, peers *failover.Peers) (sig.Key, error) {
+func (s submission) key(cmd *cobra.Command, peers *failover.Peers) (clientKey, error) {
 	if s.from.signed {
-		return sig.Key{}, nil
+		return clientKey{}, nil
 	}
 	return loadClientKey(cmd, *s.keyPath, func() (hasWriters bool) {
 		_ = peers.Do(cmd.Context(), func(ctx context.Context, node *apicall.Node) error { // the submission reports errors
@@ -214,7 +214,7 @@ func (s submission) key(cmd *cobra.Command, peers *failover.Peers) (sig.Key, err
 }
 
 // deliver submits lines, and with --wait awaits their blocks and results. It returns a result also with an error.
-func (s submission) deliver(cmd *cobra.Command, peers *failover.Peers, key sig.Key, lines []traffic.Line) (*submitResult, error) {
+func (s submission) deliver(cmd *cobra.Command, peers *failover.Peers, key clientKey, lines []traffic.Line) (*submitResult, error) {
 	ctx := cmd.Context()
 	res, err := s.submit(ctx, peers, key, lines)
 	if err != nil {
@@ -237,13 +237,13 @@ func (s submission) deliver(cmd *cobra.Command, peers *failover.Peers, key sig.K
 }
 
 // transactions signs or decodes a transaction for each line.
-func (s submission) transactions(signer traffic.Signer, lines []traffic.Line) (txs []*block.Tx, err error) {
+func (s submission) transactions(ctx context.Context, key clientKey, network traffic.Signer, lines []traffic.Line) (txs []*block.Tx, err error) {
+	if !s.from.signed {
+		return key.sign(ctx, network, lines)
+	}
+
 	txs = make([]*block.Tx, len(lines))
 	for i, l := range lines {
-		if !s.from.signed {
-			txs[i] = signer.Sign(l.Payload)
-			continue
-		}
 		txs[i], err = submit.DecodeSigned(l.Payload)
 		if err != nil {
 			return nil, err
@@ -271,7 +271,7 @@ const submitWait = time.Second
 
 // submit signs and submits a transaction for each line. If it gives up or returns an error, the result has only the
 // transactions that may have reached the node, in the order of their lines.
-func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.Key, lines []traffic.Line) (*submitResult, error) {
+func (s submission) submit(ctx context.Context, peers *failover.Peers, key clientKey, lines []traffic.Line) (*submitResult, error) {
 	bar := cli.NewProgress("submitting")
 	defer bar.End()
 	res := &submitResult{Txs: make([]submittedTx, 0, len(lines))}
@@ -291,11 +291,11 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 			reached = 0 // an earlier block may have them
 		}
 		status.Height = peers.Height() // this node may be behind the last one
-		signer, err := signerFor(key, status)
+		network, err := signerFor(sig.Key{}, status)
 		if err != nil {
 			return res, err
 		}
-		txs, err := s.transactions(signer, batch)
+		txs, err := s.transactions(ctx, key, network, batch)
 		if err != nil {
 			return res, err
 		}

@@ -105,10 +105,9 @@ func (s *signing) run(cmd *cobra.Command, args []string) error {
 				return err
 			}
 		}
-		signer.Key = key
-		txs := make([]*block.Tx, len(lines))
-		for i, l := range lines {
-			txs[i] = signer.Sign(l.Payload)
+		txs, err := key.sign(cmd.Context(), signer, lines)
+		if err != nil {
+			return err
 		}
 		return s.print(cmd, txs)
 	})

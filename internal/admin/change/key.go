@@ -1,6 +1,7 @@
 package change
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -25,7 +26,7 @@ func LoadKey(path string) (Key, error) {
 	if !ok {
 		return Key{Key: key, Path: path}, err
 	}
-	agent, err := sshagent.OfUser(noSecret.Public)
+	agent, err := sshagent.OfUser(context.Background(), noSecret.Public)
 	if err != nil {
 		return Key{}, errkind.Refusedf("key %s is a public key or has a passphrase, so ssh-agent must sign: %w", path, err)
 	}

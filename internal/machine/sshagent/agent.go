@@ -6,6 +6,8 @@ package sshagent
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
@@ -42,24 +44,24 @@ func sshKey(public block.PublicKey) ssh.PublicKey {
 func (a Agent) Fingerprint() string { return ssh.FingerprintSHA256(sshKey(a.Public)) }
 
 // OfUser returns the agent that SSH_AUTH_SOCK names, if it lists the key.
-func OfUser(public block.PublicKey) (*Agent, error) {
+func OfUser(ctx context.Context, public block.PublicKey) (*Agent, error) {
 	a := &Agent{Socket: os.Getenv("SSH_AUTH_SOCK"), Public: public}
 	if a.Socket == "" {
 		return nil, errors.New("SSH_AUTH_SOCK is not set: start ssh-agent, and add the key with ssh-add")
 	}
-	return a, a.checkListed()
+	return a, a.checkListed(ctx)
 }
 
-func (a Agent) checkListed() error {
-	conn, err := a.dial()
+func (a Agent) checkListed(ctx context.Context) error {
+	client, hangUp, err := a.dial(ctx)
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer hangUp()
 
-	keys, err := agent.NewClient(conn).List()
+	keys, err := client.List()
 	if err != nil {
-		return fmt.Errorf("ssh-agent at %s: %v", a.Socket, err)
+		return fmt.Errorf("ssh-agent at %s: %v", a.Socket, cmp.Or(context.Cause(ctx), err))
 	}
 	isOurs := func(k *agent.Key) bool { return bytes.Equal(k.Marshal(), sshKey(a.Public).Marshal()) }
 	if !slices.ContainsFunc(keys, isOurs) {
@@ -70,18 +72,23 @@ func (a Agent) checkListed() error {
 
 // Sign returns the verified signature of a message. Each call has a connection of its own, so it does not notice a restart of the agent.
 func (a Agent) Sign(message []byte) (block.Signature, error) {
+	return a.SignContext(context.Background(), message)
+}
+
+// SignContext is like Sign, but gives up when ctx is done.
+func (a Agent) SignContext(ctx context.Context, message []byte) (block.Signature, error) {
 	if len(message) > MaxMessage {
 		return block.Signature{}, fmt.Errorf("ssh-agent signs at most %d bytes, and these are %d: sign less, or with a key file", MaxMessage, len(message))
 	}
-	conn, err := a.dial()
+	client, hangUp, err := a.dial(ctx)
 	if err != nil {
 		return block.Signature{}, err
 	}
-	defer conn.Close()
+	defer hangUp()
 
-	signature, err := agent.NewClient(conn).Sign(sshKey(a.Public), message)
+	signature, err := client.Sign(sshKey(a.Public), message)
 	if err != nil {
-		return block.Signature{}, fmt.Errorf("ssh-agent has not signed with %s: %v", a.Fingerprint(), err)
+		return block.Signature{}, fmt.Errorf("ssh-agent has not signed with %s: %v", a.Fingerprint(), cmp.Or(context.Cause(ctx), err))
 	}
 	if !ed25519.Verify(a.Public[:], message, signature.Blob) {
 		return block.Signature{}, fmt.Errorf("ssh-agent has returned an invalid signature for %s", a.Fingerprint())
@@ -89,14 +96,20 @@ func (a Agent) Sign(message []byte) (block.Signature, error) {
 	return block.Signature(signature.Blob), nil
 }
 
-// dial connects to the agent. Like all errors of an Agent, its error wraps none: callers would take it for that of an unreachable node.
-func (a Agent) dial() (net.Conn, error) {
+// dial connects to the agent until ctx is done, or hangUp is called. Like all errors of an Agent, its error wraps none: callers would
+// take it for that of an unreachable node.
+func (a Agent) dial(ctx context.Context) (_ agent.Agent, hangUp func(), _ error) {
 	conn, err := net.DialTimeout("unix", a.Socket, a.Timeout)
 	if err != nil {
-		return nil, fmt.Errorf("no ssh-agent answers at %s: start one, and add the key with ssh-add: %v", a.Socket, err)
+		return nil, nil, fmt.Errorf("no ssh-agent answers at %s: start one, and add the key with ssh-add: %v", a.Socket, err)
 	}
 	if a.Timeout > 0 {
 		conn.SetDeadline(time.Now().Add(a.Timeout))
 	}
-	return conn, nil
+
+	stopWatching := context.AfterFunc(ctx, func() { conn.Close() })
+	return agent.NewClient(conn), func() {
+		stopWatching()
+		conn.Close()
+	}, nil
 }

@@ -18,6 +18,8 @@ const (
 	AttemptTimeout = Patience / 2
 	// retryPause keeps a peer whose agent is down from spinning.
 	retryPause = 50 * time.Millisecond
+	// watchEvery is the interval of test signatures, which bounds how long an idle peer looks healthy without its agent.
+	watchEvery = 2 * Patience
 	// ordinaryShare divides the signer's time: signatures that are not urgent get a fifth. If each urgent one had to wait for one
 	// of them, a slow HSM would need twice as long for a block, and its peer would lose the lead.
 	ordinaryShare = 5
@@ -58,6 +60,19 @@ func (s *Signer) Await(ctx context.Context, waiting func(error)) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-time.After(retryPause):
+		}
+	}
+}
+
+// Watch makes test signatures until ctx is done. Without them, the failed agents of several idle orderers would show only at the
+// next block, and all at once.
+func (s *Signer) Watch(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(watchEvery):
+			s.Sign([]byte(DomainTest))
 		}
 	}
 }

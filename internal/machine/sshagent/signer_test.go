@@ -110,3 +110,18 @@ func TestRequestsOfOthersGetAFifthOfTheTime(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleSignerNoticesThatItsAgentIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var failure error
+		begun := time.Now()
+		s := failingUntil(begun.Add(time.Hour), 0, &failure)
+
+		var watching sync.WaitGroup
+		watching.Go(func() { s.Watch(t.Context()) })
+		watching.Wait()
+		if took := time.Since(begun); failure != errDown || took != watchEvery+Patience {
+			t.Errorf("failed with %v after %v", failure, took)
+		}
+	})
+}

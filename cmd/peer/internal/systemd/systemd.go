@@ -55,6 +55,13 @@ func New(log *slog.Logger) *Notifier {
 	return s
 }
 
+// Status reports what a start waits for. It does not extend the time limit, so systemd finally restarts the service.
+func (s *Notifier) Status(text string) {
+	if s != nil {
+		s.notify("STATUS=" + strings.ReplaceAll(text, "\n", " "))
+	}
+}
+
 // Opening extends the time limit of the start until opened is called, which may be called several times. A start that systemd has ended would
 // only begin again, and take as long.
 func (s *Notifier) Opening() (opened func()) {

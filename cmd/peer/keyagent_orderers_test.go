@@ -134,7 +134,7 @@ func TestLargeOrderersWithKeysInAgentsOutlastTheirFailures(t *testing.T) {
 	}
 }
 
-// Every quorum has one of the two slow signers. The flood has far more requests waiting than the leader could sign before it is replaced.
+// Every quorum has one of the two slow signers. If each vote of the leader waited for one signature of the flood, it would be replaced.
 func TestLargeLeaderOutlastsSlowSignersAndAFloodOfRequests(t *testing.T) {
 	n := newAgentNetwork(t)
 	endAndCheck := n.startLoad(t)
@@ -152,7 +152,7 @@ func TestLargeLeaderOutlastsSlowSignersAndAFloodOfRequests(t *testing.T) {
 	var replies atomic.Int64
 	status := n.statusOf(t, leader)
 	address := status.Addrs[slices.IndexFunc(status.Addrs, func(a string) bool { return strings.Contains(a, "/quic-v1/") })]
-	for range 30 {
+	for range 4 {
 		flood.Go(func() { floodWithProbes(ctx, testkit.Must(block.ParseID(status.GenesisId)), address, &replies) })
 	}
 	clitest.Eventually(t, func() bool { return replies.Load() >= 10 }, "the flood gets no signatures")

@@ -153,7 +153,11 @@ func TestLargeLeaderOutlastsSlowSignersAndAFloodOfRequests(t *testing.T) {
 	status := n.statusOf(t, leader)
 	address := status.Addrs[slices.IndexFunc(status.Addrs, func(a string) bool { return strings.Contains(a, "/quic-v1/") })]
 	for range 4 {
-		flood.Go(func() { floodWithProbes(ctx, testkit.Must(block.ParseID(status.GenesisId)), address, &replies) })
+		flood.Go(func() {
+			for ctx.Err() == nil {
+				floodWithProbes(ctx, testkit.Must(block.ParseID(status.GenesisId)), address, &replies)
+			}
+		})
 	}
 	clitest.Eventually(t, func() bool { return replies.Load() >= 10 }, "the flood gets no signatures")
 	n.awaitBlocks(t, leader, 10)
@@ -184,42 +188,37 @@ func (n agentNetwork) roundChanges(t *testing.T) (sum float64) {
 // probesPerConnection is the most that a peer answers.
 const probesPerConnection = 64
 
-// floodWithProbes is a member of an open network that asks a peer for as many signatures as a connection allows, again and again.
+// floodWithProbes joins an open network with a new identity, and asks a peer for as many signatures as a connection allows. It returns
+// when it has them, the peer has hung up, or ctx is done.
 func floodWithProbes(ctx context.Context, genesis block.ID, address string, replies *atomic.Int64) {
-	target := testkit.Must(libp2ppeer.AddrInfoFromString(address))
-	control := protocol.ID(p2p.ProtocolID(genesis, wire.Control))
-
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	host := testkit.Must(libp2phost.New(libp2phost.Config{Key: testkit.Must(libp2phost.PrivateKey(sig.Generate()))}))
 	defer host.Close()
-	host.Peerstore().AddAddrs(target.ID, target.Addrs, time.Hour)
-	context.AfterFunc(ctx, func() { host.Close() })
 
-	answers := make(chan libp2pnetwork.Stream)
-	host.SetStreamHandler(control, func(s libp2pnetwork.Stream) {
-		select {
-		case answers <- s:
-		case <-ctx.Done():
-		}
+	protocolOf := func(lane wire.Lane) protocol.ID { return protocol.ID(p2p.ProtocolID(genesis, lane)) }
+	host.SetStreamHandler(protocolOf(wire.Control), func(s libp2pnetwork.Stream) {
+		countProbeReplies(s, replies)
+		cancel()
 	})
-
-	for ctx.Err() == nil {
-		stream, err := host.NewStream(ctx, target.ID, control)
-		if err != nil {
-			return // the peer refuses this member
-		}
-		writer := wire.NewWriter(stream)
-		writer.Write(wire.EncodeControl(wire.Hello{Genesis: genesis, VersionLow: 1, VersionHigh: 1 << 10, Base: 1, Clock: time.Now(), Instance: 1, Started: time.Now()}))
-		for range probesPerConnection {
-			writer.Write(wire.EncodeControl(wire.Probe{}))
-		}
-
-		select {
-		case s := <-answers:
-			countProbeReplies(s, replies)
-		case <-ctx.Done():
-		}
-		host.Network().ClosePeer(target.ID)
+	for lane := wire.Control + 1; lane < wire.NumLanes; lane++ {
+		host.SetStreamHandler(protocolOf(lane), func(s libp2pnetwork.Stream) { io.Copy(io.Discard, s) })
 	}
+	host.Network().Notify(&libp2pnetwork.NotifyBundle{DisconnectedF: func(libp2pnetwork.Network, libp2pnetwork.Conn) { cancel() }})
+
+	target := testkit.Must(libp2ppeer.AddrInfoFromString(address))
+	host.Peerstore().AddAddrs(target.ID, target.Addrs, time.Hour)
+	stream, err := host.NewStream(ctx, target.ID, protocolOf(wire.Control))
+	if err != nil {
+		return
+	}
+
+	writer := wire.NewWriter(stream)
+	writer.Write(wire.EncodeControl(wire.Hello{Genesis: genesis, VersionLow: 1, VersionHigh: 1 << 10, Base: 1, Clock: time.Now(), Instance: 1, Started: time.Now()}))
+	for range probesPerConnection {
+		writer.Write(wire.EncodeControl(wire.Probe{}))
+	}
+	<-ctx.Done()
 }
 
 // countProbeReplies reads a peer's control lane until it has answered all probes, or has hung up.

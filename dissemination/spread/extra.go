@@ -131,10 +131,10 @@ func (s *sender) silentRelays(now time.Time, source *sourceBlock, progress *part
 		delays := progress.spreadDelays(compared)
 		since := now.Sub(state.ackedAt)
 		mostHaveSpread, someHaveSpread := 2*len(delays) > len(compared), 8*len(delays) > len(compared)
-		if mostHaveSpread && since > median(delays)+minAckSlack { // the leaf takes longer than the median
+		if mostHaveSpread && since > median(delays)+minSlack { // the leaf takes longer than the median
 			suspects[state.relay] = true
 		}
-		if someHaveSpread && since > 2*slices.Max(delays)+minAckSlack { // the leaf takes twice as long as the slowest
+		if someHaveSpread && since > 2*slices.Max(delays)+minSlack { // the leaf takes twice as long as the slowest
 			suspects[state.relay], certain[state.relay] = true, true
 		}
 	}
@@ -255,7 +255,7 @@ func (progress *partProgress) patience(limit time.Duration) time.Duration {
 	if len(delays) < cohort {
 		return limit
 	}
-	return min(median(delays)+minAckSlack, limit)
+	return min(median(delays)+minSlack, limit)
 }
 
 // queueMore queues more leaves of a part. It prefers leaves that no relay has received yet, and then the leaves that

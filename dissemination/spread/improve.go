@@ -15,10 +15,9 @@ import (
 //
 // A latency is a claim. So once there are blocks, a working stripe moves only to a neighbour that has delivered shards.
 const (
-	// improveFor is how long a peer looks for better parents after it has lost one, and improveEvery how often (guesses: the
-	// time in which the depth of a tree settles, and a round trip).
-	improveFor   = 2500 * time.Millisecond
-	improveEvery = 100 * time.Millisecond
+	// improveFor is how long a peer looks for better parents, once in each round trip, after it has lost one (a guess: the time in
+	// which the depth of a tree settles).
+	improveFor = 2500 * time.Millisecond
 	// minGain is how much earlier a stripe must arrive from a new parent: about hopCost, the uncertainty of the estimate.
 	minGain = 20 * time.Millisecond
 	// maxMoves is the maximum number of stripes that move at a time.
@@ -39,7 +38,7 @@ func (f *forest) isImproving(now time.Time) bool { return now.Before(f.improveUn
 // beginImproving makes this peer look for better parents.
 func (f *forest) beginImproving(now time.Time) {
 	f.improveUntil = now.Add(improveFor)
-	f.improveAt = deadline.Earliest(f.improveAt, now.Add(improveEvery))
+	f.improveAt = deadline.Earliest(f.improveAt, now.Add(usualRoundTrip))
 }
 
 // earlyLimit returns the latency below which a stripe is among the earlyStripes that reach a peer first.
@@ -61,7 +60,7 @@ func (f *forest) improveTrees(now time.Time) {
 	if !f.isImproving(now) || f.isRootOrderer() {
 		return
 	}
-	f.improveAt = now.Add(improveEvery)
+	f.improveAt = now.Add(usualRoundTrip)
 	var best [stripes]move
 	for _, n := range f.peers {
 		if link := f.link(n); link.advertised && (n.hasDelivered || len(f.byHeight) == 0) {
@@ -129,7 +128,7 @@ func (f *forest) awaitRefusal(now time.Time, stripe int) {
 	t := &f.byStripe[stripe]
 	margin := confirmMargin
 	if t.previous != nil && len(f.byHeight) > 0 {
-		margin = offerTimeout // the refusal may wait behind shards, and the stripe is lost if the previous parent is pruned before
+		margin = maxQueueing // the refusal may wait behind shards, and the stripe is lost if the previous parent is pruned before
 	}
 	t.confirmAt = now.Add(2*t.parent.distance() + margin)
 	f.unconfirmed |= 1 << stripe

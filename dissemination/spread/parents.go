@@ -94,7 +94,9 @@ func (f *forest) chooseParent(now time.Time, stripe int) *neighbour {
 	case !f.link(best).isFull():
 		t.urgentAt = time.Time{}
 	case t.urgentAt.IsZero():
-		t.urgentAt = now.Add(urgentAfter)
+		// Other neighbours may advertise a route meanwhile. In a simulated network of 500 peers with 10 Mbit/s, the highest upload of
+		// a peer is 1.4 times the mean, and 1.8 times without this wait.
+		t.urgentAt = now.Add(usualRoundTrip)
 	}
 	if t.urgentAt.After(now) {
 		f.growAt = deadline.Earliest(f.growAt, t.urgentAt)

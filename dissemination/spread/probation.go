@@ -124,7 +124,7 @@ func (r *meshRelays) doubtRelays(now time.Time, b *entry) {
 		if own := progress.reports[state.relay]; own != nil && !own.missing.has(leaf) {
 			others--
 		}
-		isOverdue := !state.ackedAt.IsZero() && now.Sub(state.ackedAt) > r.pacer.medianRTT+minAckSlack
+		isOverdue := !state.ackedAt.IsZero() && now.Sub(state.ackedAt) > r.pacer.medianRTT+minSlack
 		if missing[leaf] < others {
 			doubted[state.relay] = false
 		} else if _, judged := doubted[state.relay]; !judged && isOverdue && others > 0 {

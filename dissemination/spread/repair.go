@@ -19,23 +19,11 @@ import (
 // time-outs. With two requests for each leaf, the block takes 1.7 s, since the links are then full. A lower value of
 // maxPerNeighbour makes no difference.
 const (
-	// minOverdue is the margin after which a stripe's next shard is overdue, in addition to twice the average time
-	// between two shards of a stripe (a guess: the jitter of wide-area links, and a queueing delay).
-	minOverdue = 60 * time.Millisecond
 	// firstGap is the initial value of the average time between two shards of a stripe (a guess).
 	firstGap = 30 * time.Millisecond
-	// missingInterval is the time between the first two rounds of MissingShards (a guess: a round trip). The interval
-	// doubles with each round, up to four times this value.
-	missingInterval = 100 * time.Millisecond
-	// availableDelay is how long newly arrived leaves are gathered before this peer offers them to the neighbours that
-	// need them (a guess: less than a tenth of a round trip).
-	availableDelay = 15 * time.Millisecond
 	// offerDelay is how long offers are gathered before leaves are requested (a guess: less than a tenth of a round
 	// trip).
 	offerDelay = 10 * time.Millisecond
-	// offerTimeout is how much longer than the round-trip time an offered leaf may take (a guess: a queueing delay).
-	// After that time, another neighbour is asked for the leaf.
-	offerTimeout = 100 * time.Millisecond
 	// In the first provenRounds rounds, MissingShards go only to the neighbours that have sent shards of the block, provided
 	// that these are at least minProven (both are guesses). If 30 % of the peers withhold shards, this avoids nine in ten
 	// time-outs.
@@ -76,7 +64,7 @@ type neighbourLeaves struct {
 func (q *requester) noteStripe(now time.Time, b *entry, from *neighbour, m *message.Shards) {
 	r, stripe := &b.repair, b.stripeOfMessage(m, m.Span.First)
 	if len(r.needs) > 0 && r.announceAt.IsZero() {
-		r.announceAt = now.Add(availableDelay)
+		r.announceAt = now.Add(gatherDelay)
 	}
 	if q.fullMesh() {
 		return
@@ -108,12 +96,12 @@ func (q *requester) overdueAt(b *entry, stripe int) time.Time {
 	default: // expect it as much later than the first shard of the block as the latencies differ
 		last = r.firstShardAt.Add(time.Duration(max(int(t.latency)-int(r.firstLatency), 0)) * message.LatencyUnit)
 	}
-	return last.Add(minOverdue + 2*q.stripeInterval)
+	return last.Add(minSlack + 2*q.stripeInterval)
 }
 
 // overdue returns when the next shard of each stripe is overdue.
 func (q *requester) overdue(b *entry) (at [stripes]time.Time) {
-	pause := minOverdue + q.stripeInterval
+	pause := minSlack + q.stripeInterval
 	asWhole := q.fullMesh() || b.firstSeen.Before(q.behindUntil)
 	if asWhole {
 		pause = b.silence()
@@ -277,7 +265,7 @@ func (q *requester) requestOffered(now time.Time, b *entry, c *codedPart, leaves
 		}
 		q.cautiousUntil = now.Add(cautionTime)
 		req := q.sendRequest(now, b, c, o.from.id, share)
-		req.timeout = 2*o.from.distance() + max(offerTimeout, q.answerRTT.upperBound())
+		req.timeout = 2*o.from.distance() + max(maxQueueing, q.answerRTT.upperBound())
 		req.deadline = now.Add(req.timeout)
 		q.regraft(now, b, o.from, c.part, share)
 	}
@@ -320,9 +308,9 @@ func (q *requester) regraft(now time.Time, b *entry, n *neighbour, part message.
 	}
 }
 
-// nextMissingAt returns when the next MissingShards may be sent.
+// nextMissingAt returns when the next MissingShards may be sent. The interval doubles with each round, up to four round trips.
 func (q *requester) nextMissingAt(b *entry) time.Time {
-	return q.nextReport(b, b.repair.sentAt, missingInterval<<min(b.repair.rounds-1, 2))
+	return q.nextReport(b, b.repair.sentAt, usualRoundTrip<<min(b.repair.rounds-1, 2))
 }
 
 // sendMissing sends MissingShards to the neighbours that have sent shards of the block. If they are few, or have not helped,

@@ -37,10 +37,6 @@ type request struct {
 	deadline time.Time
 }
 
-// firstShardTimeout is the maximum time from the announcement of a block to its first shards (a guess). Shards take
-// one hop more than the announcement, and wait in the producer's queue.
-const firstShardTimeout = 250 * time.Millisecond
-
 const (
 	// firstReportAfter is the time from the announcement to a peer's first report of missing leaves to the producer
 	// (a guess: the two hops of a shard). reportInterval is the time between later reports (a guess: a fraction of
@@ -63,12 +59,12 @@ const (
 	maxEstimatedRest = 2 * time.Second
 )
 
-// silence returns the time after the last new shards of a block after which this peer requests missing leaves. The
-// time doubles with each time-out.
+// silence returns the time after the announcement or the last new shards of a block after which this peer requests missing
+// leaves. The time doubles with each time-out.
 func (b *entry) silence() time.Duration {
 	doublings := min(b.retry.timeouts, 5)
 	if b.stats.messages == 0 {
-		return firstShardTimeout << doublings
+		return minSilence << doublings
 	}
 	return max(max(minSilence, 3*b.pace.interval)<<doublings, b.estimatedRest())
 }

@@ -24,18 +24,11 @@ type Config struct {
 	FullMeshMax int
 }
 
-// DefaultTimeout is several round-trip times of a wide-area link (a guess).
+// DefaultTimeout is the time-out of requests and acknowledgements until one has been measured: several round-trip times of a
+// wide-area link (a guess).
 const DefaultTimeout = 500 * time.Millisecond
 
 const (
-	// minTimeout is the minimum time-out of a request: two round-trip times of a wide-area link (a guess).
-	minTimeout = 200 * time.Millisecond
-	// minSilence is the minimum time without new shards of a block after which a peer reports missing leaves to its
-	// neighbours (a guess). The producer gets a report earlier, and can send more leaves within this time.
-	minSilence = 250 * time.Millisecond
-	// gatherDelay is how long the producer gathers reports of missing leaves before it evaluates them (a guess). When
-	// a relay fails, all peers lack the same leaves, and their reports arrive at about the same time.
-	gatherDelay = 15 * time.Millisecond
 	// requestBytes is the usual size of the leaves in a request. Requests are larger only if there are too few
 	// neighbours to ask.
 	requestBytes = 32 << 10

@@ -45,7 +45,7 @@ func (v *view) continuesStream(now time.Time, height uint64) bool {
 // noteLoss makes the producer cautious once a quarter of its neighbours lack leaves that left in time. Leaves that have waited in the pacer are
 // overdue everywhere, but say nothing about the trees, and single blocks would make them wait longer.
 func (s *sender) noteLoss(now time.Time, b *entry, report *missingReport) {
-	inTime, isLost := b.firstSeen.Add(s.pacer.medianRTT+minOverdue), false
+	inTime, isLost := b.firstSeen.Add(s.pacer.medianRTT+minSlack), false
 	report.missing.each(func(leaf int) {
 		ackedAt := b.source.body.leaves[leaf].ackedAt
 		isLost = isLost || !ackedAt.IsZero() && !ackedAt.After(inTime)
@@ -116,7 +116,7 @@ func (m *sendModel) streamLeaves(b *entry) int {
 func (s *Spreader) AnnouncementTargets(now time.Time, d message.Block) (to []wire.PeerID, ok bool) {
 	f := s.forestFor(d.Signer)
 	hasEarlyShards := slices.ContainsFunc(s.early.list, func(x earlyShards) bool {
-		return x.msg.ShortBlockID == d.ShortID() && now.Sub(x.at) > minOverdue
+		return x.msg.ShortBlockID == d.ShortID() && now.Sub(x.at) > minSlack
 	})
 	if hasEarlyShards {
 		s.cautiousUntil = now.Add(cautionTime)

@@ -35,10 +35,6 @@ const (
 	maxChildren       = 64
 	maxAllChildren    = stripes * 5 / 4
 	maxUrgentChildren = stripes * 7 / 4
-	// urgentAfter is how long a peer waits before it sends an urgent Graft to a neighbour that has maxAllChildren. It is about
-	// a round trip, in which other neighbours may advertise a route. In a simulated network of 500 peers with 10 Mbit/s, the
-	// highest upload of a peer is 1.4 times the mean, and 1.8 times without this delay; latency is then 13 % higher.
-	urgentAfter = 100 * time.Millisecond
 	// maxPerNeighbour is the maximum number of stripes in which the same neighbour is this peer's child. It is also
 	// the maximum number of stripes in which the same neighbour is this peer's parent (a guess). Peers with few neighbours
 	// exceed it: see maxParentIn.
@@ -108,11 +104,8 @@ type treeLink struct {
 	handover
 }
 
-// defaultLatency is assumed for neighbours whose latency is unknown (a guess).
-const defaultLatency = 50 * time.Millisecond
-
 // distance returns the one-way latency to the neighbour.
-func (n *neighbour) distance() time.Duration { return cmp.Or(n.latency, defaultLatency) }
+func (n *neighbour) distance() time.Duration { return cmp.Or(n.latency, usualRoundTrip/2) }
 
 // SetPath sets the statistics of the connection to a neighbour.
 func (s *Spreader) SetPath(p wire.PeerID, path wire.Path) {

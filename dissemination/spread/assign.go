@@ -17,7 +17,7 @@ const maxNearLeaves = 48
 func (f *forest) assignStripes(now time.Time) {
 	latency := uint8(0)
 	if !f.isRootOrderer() {
-		latency = standInLatency
+		latency = lastResortCost
 	}
 	inUse := f.canUse()
 	isRoot := func(t *tree) bool { return inUse && f.isRootOrderer() || t.isStandInRoot() }

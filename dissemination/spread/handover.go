@@ -16,9 +16,6 @@ import (
 // moves to another parent. If it finds none that cannot be below itself, it advertises the high latency. Then its subtree moves away, and
 // it can follow. OSPF takes a router out of service in the same way (RFC 6987).
 const (
-	// expiringCost is added to the latency over an expiring link, in units of message.LatencyUnit (a guess: more than the depth
-	// of a tree).
-	expiringCost = 64
 	// quietFor is how long a child looks for another parent before it advertises that cost (a guess: two attempts).
 	quietFor = 300 * time.Millisecond
 	// lingerFor is how long a parent keeps sending over an expiring link.
@@ -153,12 +150,12 @@ func (f *forest) endHandovers(now time.Time) {
 
 // isSteepRise reports whether a latency has risen as it does below an expiring link.
 func isSteepRise(before, after uint8) bool {
-	return after != message.NoRoute && int(after)-int(before) >= expiringCost/2
+	return after != message.NoRoute && int(after)-int(before) >= lastResortCost/2
 }
 
 // moveLimit returns the latency below which a neighbour cannot be in this peer's subtree of a stripe.
 func (f *forest) moveLimit(now time.Time, stripe int) uint8 {
-	if t := &f.byStripe[stripe]; now.Sub(t.risenAt) < feasibleFor {
+	if t := &f.byStripe[stripe]; now.Sub(t.risenAt) < convergenceTime {
 		return min(t.beforeRise, f.advertised.Latencies[stripe])
 	}
 	return f.advertised.Latencies[stripe]

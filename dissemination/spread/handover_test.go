@@ -169,7 +169,7 @@ func TestStripeIsNotHandedOverToItsOwnRelay(t *testing.T) {
 func TestChildThatBecomesTheRelayIsListedOnce(t *testing.T) {
 	s := wide(2)
 	f := s.shared
-	f.byStripe[5].latency = standInLatency
+	f.byStripe[5].latency = lastResortCost
 	s.OnGraft(start, "p00", &message.Graft{Stripes: 1 << 5})
 	s.OnGraft(start, "p01", &message.Graft{Stripes: 1 << 5})
 	s.byID["p00"].relay.silent = true

@@ -74,19 +74,19 @@ func (f *forest) graftTo(n *neighbour, sent map[*neighbour]*message.Graft) *mess
 // schedules the next attempt, and returns nil.
 func (f *forest) chooseParent(now time.Time, stripe int) *neighbour {
 	t := &f.byStripe[stripe]
-	if t.feasible != message.NoRoute && now.Sub(t.feasibleSince) >= feasibleFor {
+	if t.feasible != message.NoRoute && now.Sub(t.feasibleSince) >= convergenceTime {
 		t.feasible = message.NoRoute
 	}
 	limit := t.feasible // the parent's latency must be below this limit
 	if t.isStandInRoot() {
-		limit = standInLatency
+		limit = lastResortCost
 	}
 	best := f.parentFor(now, stripe, limit)
 	switch {
 	case best == nil && !f.isShared() && !f.isOffered(stripe): // the next advertisement schedules an attempt
 		return nil
 	case best == nil:
-		f.growAt = deadline.Earliest(f.growAt, now.Add(refusedFor/2))
+		f.growAt = deadline.Earliest(f.growAt, now.Add(convergenceTime/2))
 		if f.standIn(stripe) {
 			f.scheduleAdvertise(now)
 		}

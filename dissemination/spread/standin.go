@@ -9,14 +9,9 @@ import (
 // enter the stripes' trees at this peer. While the orderer is unavailable, the peer can stand in for the orderer: it
 // becomes the root of those stripes of the shared forest that have no root.
 
-const (
-	// standInLatency is the latency that a stand-in advertises, in units of message.LatencyUnit. It is higher than the
-	// latency near the orderer, so that peers prefer the orderer as soon as it is available again.
-	standInLatency = 64
-	// standInOdds makes it unlikely that two peers become stand-ins at the same time (a guess): a peer that finds a
-	// stripe without a root becomes its root with a probability of 1/standInOdds.
-	standInOdds = 8
-)
+// standInOdds makes it unlikely that two peers become stand-ins at the same time (a guess): a peer that finds a stripe without a
+// root becomes its root with a probability of 1/standInOdds.
+const standInOdds = 8
 
 // isStandInRoot reports whether this peer is the root of the tree as a stand-in for the orderer: it has a latency, but
 // no parent.
@@ -35,7 +30,7 @@ func (f *forest) standIn(stripe int) bool {
 			return false // the stripe has a root, but no neighbour accepts this peer as a child
 		}
 	}
-	t.latency = standInLatency
+	t.latency = lastResortCost
 	return true
 }
 

@@ -23,7 +23,7 @@ func TestProducingPeersStandInForTheRoot(t *testing.T) {
 			told, _ := only[*message.Stripes](list)
 			for _, m := range told {
 				for _, latency := range m.Latencies {
-					if latency == standInLatency {
+					if latency == lastResortCost {
 						n++
 					}
 				}
@@ -42,7 +42,7 @@ func TestProducingPeersStandInForTheRoot(t *testing.T) {
 		}
 		near := wire.PeerID("p07")
 		s.OnGraft(at(30_001), near, &message.Graft{Prune: 1 << 5}) // the neighbour may be a child of this peer
-		s.OnStripes(at(30_001), near, claim(5, standInLatency-10))
+		s.OnStripes(at(30_001), near, claim(5, lastResortCost-10))
 		if n := given(run(s, 30_001, 30_300)); n > 0 {
 			t.Errorf("the orderer is back, and this peer still assigns %d stripes", n)
 		}

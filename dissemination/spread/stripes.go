@@ -47,16 +47,18 @@ const (
 	hopCost = stripes * loadCost
 	// minRootLatency is the minimum latency of every peer except the orderer. Lower advertised latencies are false.
 	minRootLatency = uint8(hopCost / message.LatencyUnit)
+	// lastResortCost is the latency that makes peers prefer any other route, in units of message.LatencyUnit (a guess: more than
+	// the depth of a tree). An expiring link adds it, and a stand-in for the orderer advertises it.
+	lastResortCost = 64
 	// dither is the maximum random delay that is added to each latency when a peer chooses a parent, so that peers
 	// choose different ones among equally good parents.
 	dither = 10 * time.Millisecond
 	// growDelay is how long neighbours' changes are gathered before parents are chosen.
 	growDelay = 20 * time.Millisecond
-	// refusedFor is how long a neighbour that has refused a stripe is not asked for this stripe again. feasibleFor is
-	// how long after the loss of a parent the peers below may still advertise latencies that depend on the lost parent
-	// (guesses: some round trips).
-	refusedFor  = 500 * time.Millisecond
-	feasibleFor = 500 * time.Millisecond
+	// convergenceTime is how long a change of a tree takes to show in the neighbours' advertisements (a guess: some round trips).
+	// For so long a neighbour that has refused a stripe is not asked for it again, and the peers below a lost parent may advertise
+	// latencies that depend on it.
+	convergenceTime = 500 * time.Millisecond
 	// excludedBlocks is the number of blocks for which a neighbour is excluded as a parent after it has advertised a
 	// stripe and sent nothing (a guess).
 	excludedBlocks = 50
@@ -183,7 +185,7 @@ func (f *forest) latencyVia(n *neighbour, stripe int) uint8 {
 	}
 	hop := (n.distance() + hopCost + message.LatencyUnit - 1) / message.LatencyUnit // rounded up
 	if f.link(n).expiring.has(stripe) {
-		return uint8(min(int(latency)+int(hop)+expiringCost, message.NoRoute-1))
+		return uint8(min(int(latency)+int(hop)+lastResortCost, message.NoRoute-1))
 	}
 	return uint8(min(int(latency)+int(hop), message.NoRoute))
 }
@@ -315,7 +317,7 @@ func (f *forest) onGraft(now time.Time, n *neighbour, m *message.Graft) {
 			}
 			if t.parent == n && !f.revertMove(now, i) {
 				if !f.link(n).refusedUntil.After(now) {
-					f.link(n).refused, f.link(n).refusedUntil = 0, now.Add(refusedFor)
+					f.link(n).refused, f.link(n).refusedUntil = 0, now.Add(convergenceTime)
 				}
 				f.link(n).refused |= 1 << i
 				f.loseParent(now, i)

@@ -181,7 +181,7 @@ func TestBusyMachinesGetLargerAndWarmerBlocks(t *testing.T) {
 	}{
 		{"small blocks", mesh, one, 20 * ms, 20 * ms, 0},
 		{"large blocks", mesh, large, 20 * ms, 80 * ms, 40 * ms},
-		{"overload", mesh, large, 150 * ms, maxInterval, maxSettle},
+		{"overload", mesh, large, 150 * ms, maxInterval, maxInterval / 2},
 		{"long links", Network{Neighbours: 3, FullMesh: true, RoundTrip: 100 * ms}, large, 20 * ms, 80 * ms, 0},
 		{"large network", Network{Neighbours: 32}, large, 20 * ms, 80 * ms, 0},
 		{"a distant quorum", Network{Neighbours: 3, FullMesh: true, QuorumTrip: 40 * ms, Sealed: true}, large, 100 * ms, 100 * ms, 0},

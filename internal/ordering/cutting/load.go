@@ -10,8 +10,6 @@ const (
 	// idleFactor is the least interval as a multiple of what a large block has cost the orderer. Peers need about as long, and the rest of
 	// their time for the transactions' gossip.
 	idleFactor = 4
-	// maxSettle is the longest time for which a transaction is left out of blocks.
-	maxSettle = maxInterval / 2
 	// sealTrips is the number of round trips from a proposal to its seal, for a block that is relayed.
 	sealTrips = 3
 )

@@ -1,6 +1,7 @@
 package spread
 
 import (
+	"math/bits"
 	"slices"
 	"testing"
 	"time"
@@ -175,20 +176,24 @@ func leaf(d message.Block, i int) *message.Shards {
 func TestShardsAreRelayedAlongTheirStripe(t *testing.T) {
 	s, d := begun(t, 9)
 	b := s.blocks[d.ShortID()]
-	stripe := b.stripeOf(message.PartBody, 7)
+	own := 0 // a leaf that p00 sends as the parent
+	for !s.byID["p00"].link.parentIn.has(b.stripeOf(message.PartBody, own)) {
+		own++
+	}
+	stripe := b.stripeOf(message.PartBody, own)
 	s.OnGraft(at(1000), "p03", &message.Graft{Stripes: 1 << stripe})
 	s.OnGraft(at(1000), "p04", &message.Graft{Stripes: 1 << stripe})
 	s.OnGraft(at(1000), "p05", &message.Graft{Stripes: 1 << ((stripe + 1) % stripes)})
 	s.OnBlockComplete(at(1000), "p04", &message.BlockComplete{ShortBlockID: d.ShortID()})
 	run(s, 1000, 1000)
-	if !s.OnShards(at(1001), "p00", leaf(d, 7)) {
+	if !s.OnShards(at(1001), "p00", leaf(d, own)) {
 		t.Fatal("the shard is not new")
 	}
 	shards, to := only[*message.Shards](run(s, 1001, 1001))
 	if !slices.Equal(to, []wire.PeerID{"p03"}) || !shards[0].Striped || shards[0].Relay {
 		t.Errorf("the shard is relayed to %v, want only p03: p04 has the block, and p05 is a child in another stripe", to)
 	}
-	s.OnShards(at(1002), "p06", leaf(d, 7))
+	s.OnShards(at(1002), "p06", leaf(d, own))
 	if shards, to := only[*message.Shards](run(s, 1002, 1002)); len(shards) > 0 {
 		t.Errorf("a known shard is relayed to %v, want nobody", to)
 	}
@@ -314,6 +319,7 @@ func TestMissingShardsAreOfferedWhenTheyArrive(t *testing.T) {
 // A parent that advertises stripes and delivers nothing is pruned, and excluded for some blocks.
 func TestParentsThatDeliverNothingAreExcluded(t *testing.T) {
 	s, d := begun(t, 9)
+	stripe := bits.TrailingZeros64(uint64(s.byID["p00"].link.parentIn))
 	for i := range s.blocks[d.ShortID()].plannedLeaves(message.PartBody) {
 		s.OnShards(at(1010+i), "p07", leaf(d, i)) // not from the parents, one of which is p00
 	}
@@ -322,9 +328,9 @@ func TestParentsThatDeliverNothingAreExcluded(t *testing.T) {
 	if s.byID["p00"].link.parentIn != 0 || s.byID["p00"].link.excludedUntil != 1+excludedBlocks {
 		t.Errorf("p00 is still the parent in stripes %x, and is excluded until height %d", s.byID["p00"].link.parentIn, s.byID["p00"].link.excludedUntil)
 	}
-	grafts, prunes := grafted(list, 5)
+	grafts, prunes := grafted(list, stripe)
 	if !slices.Contains(prunes, wire.PeerID("p00")) || slices.Contains(grafts, wire.PeerID("p00")) {
-		t.Errorf("for stripe 5 grafts were sent to %v and prunes to %v", grafts, prunes)
+		t.Errorf("for stripe %d grafts were sent to %v and prunes to %v", stripe, grafts, prunes)
 	}
 }
 

@@ -18,14 +18,8 @@ const (
 	// improveFor is how long a peer looks for better parents, once in each round trip, after it has lost one (a guess: the time in
 	// which the depth of a tree settles).
 	improveFor = 2500 * time.Millisecond
-	// minGain is how much earlier a stripe must arrive from a new parent: about hopCost, the uncertainty of the estimate.
-	minGain = 20 * time.Millisecond
-	// maxMoves is the maximum number of stripes that move at a time.
-	maxMoves = 8
 	// earlyStripes is the number of stripes in which a full peer makes room (a guess: their children can take all of it).
 	earlyStripes = stripes / 4
-	// displaceMargin is how much later the stripe of a displaced child must be, in units of message.LatencyUnit (a guess).
-	displaceMargin = 8
 	// displaceWindow is the time in which a neighbour displaces at most maxPerNeighbour children.
 	displaceWindow = time.Minute
 	// confirmMargin is how much longer than a round trip a refusal may take (a guess: a queueing delay).
@@ -54,7 +48,7 @@ type move struct {
 	gain   time.Duration // for this peer and its children
 }
 
-// improveTrees moves the stripes that gain most to better parents.
+// improveTrees moves stripes to better parents, those that gain most first.
 func (f *forest) improveTrees(now time.Time) {
 	f.improveAt = time.Time{}
 	if !f.isImproving(now) || f.isRootOrderer() {
@@ -69,7 +63,7 @@ func (f *forest) improveTrees(now time.Time) {
 	}
 	slices.SortStableFunc(best[:], func(a, b move) int { return int(b.gain - a.gain) })
 	grafts := map[*neighbour]*message.Graft{}
-	for _, m := range best[:maxMoves] {
+	for _, m := range best {
 		if m.to == nil {
 			continue
 		}
@@ -114,7 +108,8 @@ func (f *forest) findMoves(now time.Time, n *neighbour, best *[stripes]move) {
 		if isCrowded {
 			gain -= n.distance() // neighbours with room come first, unless they are a hop later
 		}
-		if gain < minGain || link.latencies[i] >= f.moveLimit(now, i) || !f.mayBeParent(now, n, i) {
+		isClearGain := gain >= hopCost // the uncertainty of the estimate
+		if !isClearGain || link.latencies[i] >= f.moveLimit(now, i) || !f.mayBeParent(now, n, i) {
 			continue
 		}
 		if gain *= time.Duration(1 + len(t.children)); gain > best[i].gain {
@@ -189,8 +184,8 @@ func (f *forest) displaceChild(now time.Time, stripe int, by *neighbour) bool {
 			latest = i
 		}
 	}
-	t := &f.byStripe[latest]
-	if t.latency-f.byStripe[stripe].latency < displaceMargin {
+	gain := time.Duration(f.byStripe[latest].latency-f.byStripe[stripe].latency) * message.LatencyUnit
+	if gain < hopCost {
 		return false
 	}
 	if child := f.lastingChild(latest); f.mayLinger(child) {

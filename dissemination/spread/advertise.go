@@ -104,7 +104,7 @@ func (f *forest) updateAdvertised(now time.Time) (change news) {
 	if !f.refusesChildren {
 		m.Children = f.children
 		for i := range f.byStripe {
-			if m.Latencies[i] = f.byStripe[i].latency; f.unconfirmed.has(i) || f.quiet.has(i) && f.isExpiring(i) {
+			if m.Latencies[i] = f.byStripe[i].latency; f.unconfirmed.has(i) {
 				m.Latencies[i] = f.advertised.Latencies[i]
 			}
 		}

@@ -41,11 +41,9 @@ type forest struct {
 	improveUntil    time.Time       // until when this peer looks for better parents
 	improveAt       time.Time       // when it looks next; zero: not scheduled
 	advertiseAt     time.Time       // when to advertise changes; zero: nothing has changed
-	quiet           stripeSet       // stripes whose expiring parents are not advertised yet
-	quietUntil      time.Time
-	handoverAt      time.Time // when endHandovers is due; zero: never
-	growAt          time.Time // when to choose parents; zero: not scheduled
-	hasMoved        bool      // see isSettling
+	handoverAt      time.Time       // when endHandovers is due; zero: never
+	growAt          time.Time       // when to choose parents; zero: not scheduled
+	hasMoved        bool            // see isSettling
 	settledAt       time.Time
 }
 

@@ -16,8 +16,6 @@ import (
 // moves to another parent. If it finds none that cannot be below itself, it advertises the high latency. Then its subtree moves away, and
 // it can follow. OSPF takes a router out of service in the same way (RFC 6987).
 const (
-	// quietFor is how long a child looks for another parent before it advertises that cost (a guess: two attempts).
-	quietFor = 300 * time.Millisecond
 	// lingerFor is how long a parent keeps sending over an expiring link.
 	lingerFor = improveFor + time.Second
 	// maxLingering is the maximum number of stripes that the orderer sends twice.
@@ -68,12 +66,7 @@ func (f *forest) onExpiring(now time.Time, n *neighbour, set stripeSet) {
 	if f.isRootOrderer() {
 		f.scheduleAdvertise(now)
 	}
-	if added &= link.parentIn; added != 0 {
-		if f.quiet == 0 {
-			f.quietUntil = now.Add(quietFor)
-		}
-		f.quiet |= added
-		f.handoverAt = deadline.Earliest(f.handoverAt, f.quietUntil)
+	if added&link.parentIn != 0 {
 		f.followNeighbour(now, n)
 		f.improveAt = now
 	}
@@ -125,9 +118,6 @@ func (f *forest) endHandovers(now time.Time) {
 			f.handoverAt = deadline.Earliest(f.handoverAt, until)
 		}
 		return set != 0 && !until.After(now)
-	}
-	if isOver(f.quiet, f.quietUntil) {
-		f.quiet = 0
 	}
 	for _, n := range f.peers {
 		link := f.link(n)

@@ -57,11 +57,12 @@ func TestExpiringParentIsReplacedUnnoticed(t *testing.T) {
 func TestSubtreeMovesFirst(t *testing.T) {
 	s := withChild(55)
 	s.PeerLeaving(at(2000), "p00")
-	list := run(s, 2000, 2800)
+	converged := 2000 + int(convergenceTime.Milliseconds())
+	list := run(s, 2000, converged)
 	if grafts, prunes := grafted(list, 5); grafts != nil || prunes != nil || !isSteepRise(31, highest(list, 5)) {
 		t.Fatalf("grafts at %v and prunes at %v with the latency %d, want only a high latency", grafts, prunes, highest(list, 5))
 	}
-	if grafts, _ := grafted(run(s, 2800, 3200), 5); !slices.Equal(grafts, []wire.PeerID{"p01"}) {
+	if grafts, _ := grafted(run(s, converged, converged+400), 5); !slices.Equal(grafts, []wire.PeerID{"p01"}) {
 		t.Errorf("grafts at %v, want p01", grafts)
 	}
 }

@@ -11,7 +11,7 @@ const (
 	// probeBytes is the size of a burst. One of less than half this size measures mostly the announcements before it.
 	probeBytes = 64 << 10
 	// In stripes few relays get the burst, and their acknowledgements wait behind the shards that they relay. With a burst of probeBytes,
-	// the estimate is up to 30 % too low; with stripesProbeBytes, about 5 %, which stripesRateShare makes up for.
+	// the estimate is up to 30 % too low; with stripesProbeBytes, about 5 %. TestRateRecoversWithFairQueueing needs that.
 	stripesProbeBytes = 2 * probeBytes
 )
 

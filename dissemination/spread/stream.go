@@ -22,13 +22,12 @@ const (
 	streamGap = 500 * time.Millisecond
 	// maxBundledLeaves is the maximum size of a body in bundles. The stripes of larger ones have long spans anyway.
 	maxBundledLeaves = 512
-	// streamParityShare is the minimum share of parity in a stream. It covers the stripes that are changing their parents.
-	streamParityShare = 1.0 / 16
 	// cautionTime is how long a peer treats blocks as single ones after it has missed an announcement or has had to request
 	// shards, and a producer after a quarter of its neighbours has reported missing leaves (guesses).
 	cautionTime = 2 * time.Second
 	// maxMissedBlocks is the number of blocks in bundles after which a parent that sends nothing is excluded. It often has a single
-	// bundle to send, which may be missing further up.
+	// bundle to send, which may be missing further up. Without this patience, the p99 of a stream among 50 peers with 2 % loss
+	// is 15 % higher.
 	maxMissedBlocks = 3
 )
 
@@ -100,7 +99,7 @@ func (b *entry) isDetour(m *message.Shards) bool {
 // streamLeaves returns how many leaves of a cold body to send in bundles.
 func (m *sendModel) streamLeaves(b *entry) int {
 	g, size := b.body.geometry, 1<<b.bundleLevel()
-	spare := max(m.lossShare, streamParityShare) * float64(g.DataLeaves())
+	spare := m.lossShare * float64(g.DataLeaves())
 	bundles := max(int(spare/float64(size)+0.5), 1)
 	return min(g.DataLeaves()+bundles*size, g.Leaves())
 }

@@ -22,8 +22,6 @@ const (
 	earlyStripes = stripes / 4
 	// displaceWindow is the time in which a neighbour displaces at most maxPerNeighbour children.
 	displaceWindow = time.Minute
-	// confirmMargin is how much longer than a round trip a refusal may take (a guess: a queueing delay).
-	confirmMargin = 20 * time.Millisecond
 )
 
 // isImproving reports whether this peer looks for better parents.
@@ -121,7 +119,7 @@ func (f *forest) findMoves(now time.Time, n *neighbour, best *[stripes]move) {
 // awaitRefusal marks a stripe whose new parent may still refuse it.
 func (f *forest) awaitRefusal(now time.Time, stripe int) {
 	t := &f.byStripe[stripe]
-	margin := confirmMargin
+	margin := targetQueueing
 	if t.previous != nil && len(f.byHeight) > 0 {
 		margin = maxQueueing // the refusal may wait behind shards, and the stripe is lost if the previous parent is pruned before
 	}
@@ -141,7 +139,7 @@ func (f *forest) confirmParents(now time.Time) {
 		default:
 			f.unconfirmed &^= 1 << i
 			f.prunePrevious(i)
-			f.scheduleAdvertise(now.Add(-confirmMargin))
+			f.scheduleAdvertise(now.Add(-targetQueueing))
 		}
 	}
 }

@@ -21,9 +21,6 @@ import (
 const (
 	// firstGap is the initial value of the average time between two shards of a stripe (a guess).
 	firstGap = 30 * time.Millisecond
-	// offerDelay is how long offers are gathered before leaves are requested (a guess: less than a tenth of a round
-	// trip).
-	offerDelay = 10 * time.Millisecond
 	// In the first provenRounds rounds, MissingShards go only to the neighbours that have sent shards of the block, provided
 	// that these are at least minProven (both are guesses). If 30 % of the peers withhold shards, this avoids nine in ten
 	// time-outs.
@@ -397,7 +394,7 @@ func (s *Spreader) OnAvailableShards(now time.Time, from wire.PeerID, m *message
 	} else {
 		b.repair.offers = append(b.repair.offers, neighbourLeaves{n, m.Part, leaves})
 	}
-	b.repair.requestAt = deadline.Earliest(b.repair.requestAt, now.Add(offerDelay))
+	b.repair.requestAt = deadline.Earliest(b.repair.requestAt, now.Add(gatherDelay))
 	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, b.repair.requestAt) // Tick handles all offers together
 }
 

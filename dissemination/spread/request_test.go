@@ -62,7 +62,7 @@ func TestMissingShardsAreReported(t *testing.T) {
 		t.Errorf("reports were sent after %v without shards, to %v", took, to)
 	}
 	s.OnAvailableShards(now, "p03", &message.AvailableShards{ShortBlockID: d.ShortID(), Part: message.PartBody, Leaves: []message.Run{missing}})
-	now, list := ticked(t, s, now, offerDelay)
+	now, list := ticked(t, s, now, gatherDelay)
 	requests, to := only[*message.GetShards](list)
 	if len(requests) != 1 || to[0] != "p03" || !slices.Equal(requests[0].Leaves, []message.Run{{First: data - 10, Count: 10}}) {
 		t.Errorf("requests were sent to %v: %+v", to, requests)

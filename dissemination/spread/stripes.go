@@ -53,8 +53,6 @@ const (
 	// dither is the maximum random delay that is added to each latency when a peer chooses a parent, so that peers
 	// choose different ones among equally good parents.
 	dither = 10 * time.Millisecond
-	// growDelay is how long neighbours' changes are gathered before parents are chosen.
-	growDelay = 20 * time.Millisecond
 	// convergenceTime is how long a change of a tree takes to show in the neighbours' advertisements (a guess: some round trips).
 	// For so long a neighbour that has refused a stripe is not asked for it again, and the peers below a lost parent may advertise
 	// latencies that depend on it.
@@ -174,7 +172,7 @@ func (f *forest) loseParent(now time.Time, stripe int) {
 
 // scheduleGrow makes Tick choose missing parents soon.
 func (f *forest) scheduleGrow(now time.Time) {
-	f.growAt = deadline.Earliest(f.growAt, now.Add(growDelay))
+	f.growAt = deadline.Earliest(f.growAt, now.Add(gatherDelay))
 }
 
 // latencyVia returns the latency that this peer would have in a stripe with the neighbour as its parent.

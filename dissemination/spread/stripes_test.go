@@ -298,7 +298,7 @@ func TestOffersAreNotTrustedTwice(t *testing.T) {
 	}
 }
 
-const offerGapMs = int(offerDelay/time.Millisecond) + 1
+const offerGapMs = int(gatherDelay/time.Millisecond) + 1
 
 // Shards that a neighbour lacks are offered to it when they arrive at this peer later.
 func TestMissingShardsAreOfferedWhenTheyArrive(t *testing.T) {

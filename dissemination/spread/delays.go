@@ -15,6 +15,8 @@ const (
 	// gatherDelay is how long a peer gathers events with a common cause before it acts on all of them (a guess: a small part of a
 	// round trip). When a relay fails, for example, the reports of all peers arrive at about the same time.
 	gatherDelay = 15 * time.Millisecond
+	// pollInterval is the least interval at which a block that waits, for the pool or for its turn, checks again (a guess).
+	pollInterval = 15 * time.Millisecond
 
 	// targetQueueing is the queueing delay of a link that is not overloaded (a guess). The producer's window grows up to it.
 	targetQueueing = 30 * time.Millisecond

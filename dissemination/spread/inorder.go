@@ -1,15 +1,10 @@
 package spread
 
-import "time"
-
 // A peer that returns to a busy network lacks many blocks at once. If it repaired all of them together, the answers would
 // queue for seconds, time out, and be requested again from each other neighbour. So it repairs them in order.
-const (
-	// repairWindow is how many bytes may be missing below a block that is repaired: a sixth of a second at 50 Mbit/s.
-	repairWindow = 1 << 20
-	// turnPoll is the interval at which a block checks whether its turn has come.
-	turnPoll = 25 * time.Millisecond
-)
+
+// repairWindow is how many bytes may be missing below a block that is repaired: a sixth of a second at 50 Mbit/s.
+const repairWindow = 1 << 20
 
 // SetCatchUp sets the function that reports whether catch-up brings the block at a height, which is then not repaired.
 func (s *Spreader) SetCatchUp(brings func(height uint64) bool) {

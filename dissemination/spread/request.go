@@ -124,7 +124,7 @@ func (q *requester) requestMissing(now time.Time, b *entry) {
 		return
 	}
 	if !q.hasTurn(b) {
-		b.retry.checkAt = now.Add(turnPoll)
+		b.retry.checkAt = now.Add(pollInterval)
 		b.rescue.postpone(b.retry.checkAt)
 		return
 	}

@@ -13,13 +13,9 @@ import (
 // when the list arrives is then on its way, and parity or a request would make the link carry it twice. So the producer
 // plans no parity for sliced transactions, and a receiver waits for them before it repairs the block.
 
-const (
-	// minRematch is the least interval at which a waiting peer looks at its pool again. The interval grows with the wait.
-	minRematch = 10 * time.Millisecond
-	// doubtedBlocks is for how many blocks the producer plans parity again after many peers have waited in vain. A faulty
-	// origin can give its slices to the producer alone.
-	doubtedBlocks = 32
-)
+// doubtedBlocks is for how many blocks the producer plans parity again after many peers have waited in vain. A faulty origin can
+// give its slices to the producer alone.
+const doubtedBlocks = 32
 
 // poolWait is the state of a block that waits for sliced transactions.
 type poolWait struct {
@@ -46,7 +42,7 @@ func (q *requester) noteMatched(now time.Time, b *entry) {
 	if (isFirstMatch || hasWaited) && q.sliceWait != nil && !b.isCold() {
 		b.poolWait.until = b.firstSeen.Add(q.sliceWait(now))
 	}
-	b.poolWait.rematchAt = now.Add(max(now.Sub(b.firstSeen)/8, minRematch))
+	b.poolWait.rematchAt = now.Add(max(now.Sub(b.firstSeen)/8, pollInterval)) // the interval grows with the wait
 }
 
 // awaitPool reports whether a block still waits for the pool. It has the driver match the ID list at intervals, also after

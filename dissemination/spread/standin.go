@@ -86,7 +86,7 @@ func (f *forest) fromBelow(from *neighbour, m *message.Shards, stripe int) bool 
 // peers may depend on the root in the shared forest.
 func (p *pacer) sendToChildren(batch *shardBatch, except *neighbour) int {
 	f := batch.block.forest
-	if !batch.group.striped || batch.tries > 0 {
+	if !batch.group.striped || batch.isResent {
 		return 0
 	}
 	var to []wire.PeerID

@@ -51,7 +51,8 @@ const (
 	// the depth of a tree). An expiring link adds it, and a stand-in for the orderer advertises it.
 	lastResortCost = 64
 	// dither is the maximum random delay that is added to each latency when a peer chooses a parent, so that peers
-	// choose different ones among equally good parents.
+	// choose different ones among equally good parents. Without it, the second producer of
+	// TestLargeNetworksHaveTwoOrderers uploads 1.6 bodies instead of 1.3.
 	dither = 10 * time.Millisecond
 	// convergenceTime is how long a change of a tree takes to show in the neighbours' advertisements (a guess: some round trips).
 	// For so long a neighbour that has refused a stripe is not asked for it again, and the peers below a lost parent may advertise

@@ -6,7 +6,7 @@ import (
 )
 
 // abovePacedWindow is more than any initial window holds.
-const abovePacedWindow = 2 * pacedWindow
+const abovePacedWindow = 2 * PacedWindow
 
 var start = time.Unix(1000, 0)
 

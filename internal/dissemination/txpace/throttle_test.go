@@ -30,10 +30,10 @@ func TestFullLinksCloseTheDoor(t *testing.T) {
 	throttle := NewThrottle(now)
 	throttle.Share(100)
 	throttle.SetOutlet(Outlet{IsPaced: true, HeldSince: now})
-	if !throttle.Fits(now.Add(maxHeld), 1, pacedWindow-1) {
+	if !throttle.Fits(now.Add(MaxHeld), 1, PacedWindow-1) {
 		t.Error("a burst does not fit")
 	}
-	if throttle.Fits(now.Add(2*maxHeld), 1, 1) {
+	if throttle.Fits(now.Add(2*MaxHeld), 1, 1) {
 		t.Error("a transaction fits although others have long been waiting for the links")
 	}
 }
@@ -63,7 +63,7 @@ func TestWindowShrinksForFullLinksAndNotForAnOutage(t *testing.T) {
 				outlet.DrainedAt = now
 			}
 			throttle.SetOutlet(outlet)
-			areDown := !drains && now.Sub(outlet.HeldSince) > standingAfter
+			areDown := !drains && now.Sub(outlet.HeldSince) > StandingAfter
 			if fits := throttle.Fits(now, 1000, 100_000); fits != areDown {
 				t.Errorf("the links are down: %v; the peer admits transactions behind held ones: %v", areDown, fits)
 			}
@@ -107,7 +107,7 @@ func TestQueueThatDrainsIsNotStanding(t *testing.T) {
 		throttle := NewThrottle(now)
 		throttle.standing(now, 3*time.Second)
 
-		if got := throttle.standing(now.Add(standingAfter), last); got != want {
+		if got := throttle.standing(now.Add(StandingAfter), last); got != want {
 			t.Errorf("the delay falls from 3s to %v, of which %v are standing, want %v", last, got, want)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/dissemination/txpace"
 )
 
 // After an outage, the pending transactions of this peer's clients leave again on the way of new ones. Commits clock them, as
@@ -18,7 +19,7 @@ const (
 	meshWait = time.Second
 	// routedWindow and slicedWindow are how many bytes of a backlog may wait for their block at first: the throttle's initial windows.
 	routedWindow = 1 << 20
-	slicedWindow = 3 << 20
+	slicedWindow = txpace.PacedWindow
 )
 
 // backlog has the transactions that are being sent again. They share their bytes with the pool. Committed ones are removed lazily.
@@ -44,7 +45,7 @@ type departure struct {
 
 // windowCost returns the bytes that a transaction takes of the window. Pools also limit the number of transactions, and what a small
 // pool refuses waits for the repairs.
-func windowCost(t *block.Tx) int { return max(t.Size(), 1<<10) }
+func windowCost(t *block.Tx) int { return max(t.Size(), minCost) }
 
 // beginBacklog sends the pending transactions again, in place of those that have not left yet.
 func (c *Core) beginBacklog(now time.Time, pending []*block.Tx) {

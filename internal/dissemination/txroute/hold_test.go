@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/txpace"
 	"grapevine/p2p/wire"
 )
 
@@ -80,7 +81,7 @@ func TestIdleDistantRelayDoesNotHideAFullUplink(t *testing.T) {
 
 	o.fillQueues("Bcdefghi", maxQueued)
 	o.submit(50_000)
-	o.now = o.now.Add(2 * slowAfter)
+	o.now = o.now.Add(2 * txpace.StandingAfter)
 
 	if sent := o.slicesSent(); len(sent) > 0 {
 		t.Errorf("%d slices have left through a full uplink", len(sent))

@@ -21,8 +21,8 @@ const (
 	spareRate = 0.5e6 / 8
 	// A single batch counts as the load of burstTime, since narrow links take longer for a large one than a detour does.
 	burstTime = 100 * time.Millisecond
-	// A relay that is not needed is still used if it is at most a quarter and nearMargin more distant than the needed ones.
-	nearMargin = 10 * time.Millisecond
+	// NearMargin is the difference between the delays of two links up to which they count as equally good.
+	NearMargin = 10 * time.Millisecond
 )
 
 // SetDistance sets the latest estimate of the one-way delay to a neighbour.
@@ -62,10 +62,11 @@ func (c *Core) nearRelays(now time.Time) (near []*neighbour, horizon time.Durati
 	return near, horizon
 }
 
-// nearest returns so many relays and those that are little more distant, in their order, and the distance of the former.
+// nearest returns so many relays and those that are at most a quarter and NearMargin more distant, in their order, and the
+// distance of the former.
 func nearest(relays []*neighbour, count int) ([]*neighbour, time.Duration) {
 	horizon := distanceOf(relays, count)
-	limit := horizon*5/4 + nearMargin
+	limit := horizon*5/4 + NearMargin
 	return slices.DeleteFunc(slices.Clone(relays), func(n *neighbour) bool { return n.distance > limit }), horizon
 }
 
@@ -104,7 +105,7 @@ func (c *Core) sortByUrgency(ids []wire.PeerID) {
 
 	list := make([]receiver, len(ids))
 	for i, id := range ids {
-		list[i] = receiver{id: id, band: c.byID[id].distance.Round(nearMargin)}
+		list[i] = receiver{id: id, band: c.byID[id].distance.Round(NearMargin)}
 		switch {
 		case !slices.Contains(c.orderers, id):
 			list[i].class = 1

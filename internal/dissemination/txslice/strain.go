@@ -30,7 +30,7 @@ type strain struct {
 }
 
 // lasts reports whether the relay is strained. The signs end when it is relieved, so they count for long.
-func (s *strain) lasts(now time.Time) bool { return now.Sub(s.seenAt) < maxAvoid }
+func (s *strain) lasts(now time.Time) bool { return now.Sub(s.seenAt) < MaxAvoid }
 
 // judge notes a sign if the samples exceed a limit.
 func (s *strain) judge(now time.Time, samples *lags, limit time.Duration) {

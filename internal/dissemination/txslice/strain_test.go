@@ -63,7 +63,7 @@ func TestStrainedRelayGetsNoShareOfADistantOne(t *testing.T) {
 		}
 
 		showSign(m, "a")
-		m.now = m.now.Add(maxAvoid - time.Second)
+		m.now = m.now.Add(MaxAvoid - time.Second)
 		if m.omitsDistantRelay() {
 			t.Errorf("%s: a near relay's strain does not count", name)
 		}

@@ -12,7 +12,8 @@ import (
 
 const (
 	// maxHeldBytes bounds the batches that the pool has not got yet. Each neighbour may have as much as is still free, as
-	// in the pool. Slices count when they arrive, and not when they are announced.
+	// in the pool. Slices count when they arrive, and not when they are announced. No receiver awaits more, so it also bounds the
+	// slices that an origin keeps for requests: what a gigabit link carries in a quarter of a second.
 	maxHeldBytes = 32 << 20
 	// rememberedManifests is by how many later manifests one may be overtaken. Those of an edge take different hubs.
 	rememberedManifests = 64

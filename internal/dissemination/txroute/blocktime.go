@@ -15,7 +15,7 @@ type blockTime struct {
 	backlogAt    time.Time // when the last block of at least backlogBytes was committed
 }
 
-func (b *blockTime) hasBacklog(now time.Time) bool { return now.Sub(b.backlogAt) < peakTTL }
+func (b *blockTime) hasBacklog(now time.Time) bool { return now.Sub(b.backlogAt) < maxTimeout }
 
 func (b *blockTime) isPending(now time.Time) bool {
 	return !b.pendingSince.IsZero() && now.Sub(b.announcedAt) < maxTimeout

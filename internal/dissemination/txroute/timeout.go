@@ -15,8 +15,6 @@ const (
 	// took from their announcement to the ledger: a transaction may wait for the block under way, another full one, and its own.
 	latencyFactor = 2
 	blockFactor   = 4
-	// peakTTL is how long the highest of these measurements counts.
-	peakTTL = 5 * time.Second
 	// maxDoublings is how often consecutive failures double minTimeout.
 	maxDoublings = 2
 )
@@ -32,7 +30,7 @@ type timeout struct {
 	failedAt time.Time
 }
 
-// peak is the maximum of recent measurements.
+// peak is the maximum of recent measurements. One counts for as long as a transaction that left with it may wait.
 type peak struct {
 	value time.Duration
 	at    time.Time
@@ -45,7 +43,7 @@ func (p *peak) add(now time.Time, d time.Duration) {
 }
 
 func (p *peak) get(now time.Time) time.Duration {
-	if now.Sub(p.at) > max(peakTTL, latencyFactor*p.value) {
+	if now.Sub(p.at) > max(maxTimeout, latencyFactor*p.value) {
 		return 0
 	}
 	return p.value

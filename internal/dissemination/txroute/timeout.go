@@ -15,7 +15,8 @@ const (
 	// took from their announcement to the ledger: a transaction may wait for the block under way, another full one, and its own.
 	latencyFactor = 2
 	blockFactor   = 4
-	// maxDoublings is how often consecutive failures double minTimeout.
+	// maxDoublings is how often consecutive failures double minTimeout. Otherwise a latency above it would never be
+	// measured (sparse-rare-blocks).
 	maxDoublings = 2
 )
 

@@ -20,18 +20,12 @@ import (
 	"testing"
 	"time"
 
-	libp2pnetwork "github.com/libp2p/go-libp2p/core/network"
-	libp2ppeer "github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/core/protocol"
-
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/p2p/libp2phost"
+	"grapevine/internal/test/probeflood"
 	"grapevine/internal/test/testkit"
-	"grapevine/p2p"
-	"grapevine/p2p/wire"
 	"grapevine/testnet/local"
 )
 
@@ -155,7 +149,7 @@ func TestLargeLeaderOutlastsSlowSignersAndAFloodOfRequests(t *testing.T) {
 	for range 4 {
 		flood.Go(func() {
 			for ctx.Err() == nil {
-				floodWithProbes(ctx, testkit.Must(block.ParseID(status.GenesisId)), address, &replies)
+				probeflood.Send(ctx, testkit.Must(block.ParseID(status.GenesisId)), address, &replies)
 			}
 		})
 	}
@@ -183,58 +177,6 @@ func (n agentNetwork) roundChanges(t *testing.T) (sum float64) {
 		}
 	}
 	return sum
-}
-
-// probesPerConnection is the most that a peer answers.
-const probesPerConnection = 64
-
-// floodWithProbes joins an open network with a new identity, and asks a peer for as many signatures as a connection allows. It returns
-// when it has them, the peer has hung up, or ctx is done.
-func floodWithProbes(ctx context.Context, genesis block.ID, address string, replies *atomic.Int64) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	host := testkit.Must(libp2phost.New(libp2phost.Config{Key: testkit.Must(libp2phost.PrivateKey(sig.Generate()))}))
-	defer host.Close()
-
-	protocolOf := func(lane wire.Lane) protocol.ID { return protocol.ID(p2p.ProtocolID(genesis, lane)) }
-	host.SetStreamHandler(protocolOf(wire.Control), func(s libp2pnetwork.Stream) {
-		countProbeReplies(s, replies)
-		cancel()
-	})
-	for lane := wire.Control + 1; lane < wire.NumLanes; lane++ {
-		host.SetStreamHandler(protocolOf(lane), func(s libp2pnetwork.Stream) { io.Copy(io.Discard, s) })
-	}
-	host.Network().Notify(&libp2pnetwork.NotifyBundle{DisconnectedF: func(libp2pnetwork.Network, libp2pnetwork.Conn) { cancel() }})
-
-	target := testkit.Must(libp2ppeer.AddrInfoFromString(address))
-	host.Peerstore().AddAddrs(target.ID, target.Addrs, time.Hour)
-	stream, err := host.NewStream(ctx, target.ID, protocolOf(wire.Control))
-	if err != nil {
-		return
-	}
-
-	writer := wire.NewWriter(stream)
-	writer.Write(wire.EncodeControl(wire.Hello{Genesis: genesis, VersionLow: 1, VersionHigh: 1 << 10, Base: 1, Clock: time.Now(), Instance: 1, Started: time.Now()}))
-	for range probesPerConnection {
-		writer.Write(wire.EncodeControl(wire.Probe{}))
-	}
-	<-ctx.Done()
-}
-
-// countProbeReplies reads a peer's control lane until it has answered all probes, or has hung up.
-func countProbeReplies(s libp2pnetwork.Stream, replies *atomic.Int64) {
-	reader := wire.NewReader(s, wire.MaxControl)
-	for missing := probesPerConnection; missing > 0; {
-		raw, err := reader.Next()
-		if err != nil {
-			return
-		}
-		m, _ := wire.DecodeControl(raw)
-		if _, isReply := m.(wire.ProbeReply); isReply {
-			replies.Add(1)
-			missing--
-		}
-	}
 }
 
 // With one old orderer stopped, every block needs the votes of the one with the agent. It also has to lead.

@@ -5,7 +5,7 @@
 //   - clientsuite: one contract for all client libraries
 //   - generators: random lives of networks, and malicious members
 //   - spectest: the specification against the code
-//   - seeds, simlinks, testapp, testkit, transcript: fixtures
+//   - probeflood, seeds, simlinks, testapp, testkit, transcript: fixtures
 //
 // This package is for contributors, and has no code of its own.
 package test

@@ -19,11 +19,11 @@ var guards = []struct {
 	why    string
 }{
 	{"github.com/dgraph-io", "ledger ledger/internal/badgerfiles", "one package knows the store, so that it can be replaced and its traps are in one place"},
-	{"github.com/libp2p/go-libp2p/core/peer", "genesis internal/p2p/libp2phost internal/p2p/visit p2p testnet/packets testnet/baseline testnet/adversary", "peer IDs are text everywhere else"},
+	{"github.com/libp2p/go-libp2p/core/peer", "genesis internal/p2p/libp2phost internal/p2p/visit internal/test/probeflood p2p testnet/packets testnet/baseline testnet/adversary", "peer IDs are text everywhere else"},
 	{"go.etcd.io/raft", "ordering/raft", "one package knows the library, and its traps"},
 	{"github.com/klauspost/reedsolomon", "coding internal/p2p/fec", "each code that peers agree on is computed in one place, and held by vectors there"},
 	{"github.com/libp2p/go-netroute", "internal/p2p/address", "one package reads the machine's routes"},
-	{"github.com/libp2p", "internal/p2p/libp2phost internal/p2p/visit p2p testnet/packets testnet/baseline testnet/adversary", "one package knows the network: cores and drivers run over any"},
+	{"github.com/libp2p", "internal/p2p/libp2phost internal/p2p/visit internal/test/probeflood p2p testnet/packets testnet/baseline testnet/adversary", "one package knows the network: cores and drivers run over any"},
 	{"github.com/multiformats", "internal/p2p/libp2phost internal/p2p/visit p2p testnet/packets testnet/baseline", "addresses are text everywhere else"},
 	{"github.com/quic-go", "internal/p2p/libp2phost internal/p2p/visit p2p", "transports are libp2p's business"},
 	{"github.com/marcopolo/simnet", "internal/test/simlinks p2p node dissemination testnet/packets testnet/baseline", "simulated links are for tests and testnets; a check below keeps it out of the node itself"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os/exec"
 	"path/filepath"
 
 	"grapevine/cmd/internal/cli"
@@ -27,10 +28,16 @@ func inspectHome(home string) (newhome.Dir, error) {
 	return newhome.Inspect(home)
 }
 
-// startCommandText returns the command that starts the peer of a home.
+// startCommandText returns the command that starts the peer of a home. The container image has the path of the service's home too,
+// but no systemd.
 func startCommandText(home string) string {
-	if filepath.Clean(home) == serviceHome {
+	if filepath.Clean(home) == serviceHome && hasSystemctl() {
 		return "sudo systemctl start grapevine"
 	}
 	return "peer start --home " + cli.ShellQuoted(home)
+}
+
+func hasSystemctl() bool {
+	_, err := exec.LookPath("systemctl")
+	return err == nil
 }

@@ -90,8 +90,21 @@ func TestServiceStartsWhatThereIs(t *testing.T) {
 	if want := fmt.Sprintf("\nRestartPreventExitStatus=%d\n", cli.ExitRefused); !strings.Contains(unit, want) {
 		t.Errorf("the service has no line %q", want)
 	}
-	var made strings.Builder
-	if (initResult{Home: serviceHome}).table(&made, false); !strings.Contains(made.String(), "next\tsudo systemctl start grapevine\n") {
-		t.Errorf("peer init says %s", &made)
+}
+
+// A container has the service's home, but no systemd.
+func TestInitAdvisesSystemctlOnlyWhereItExists(t *testing.T) {
+	advice := func() string {
+		var made strings.Builder
+		initResult{Home: serviceHome}.table(&made, false)
+		return made.String()
 	}
+	programs := t.TempDir()
+	t.Setenv("PATH", programs)
+	wantTexts(t, advice(), "next\tpeer start --home "+serviceHome+"\n")
+
+	if err := os.WriteFile(filepath.Join(programs, "systemctl"), nil, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	wantTexts(t, advice(), "next\tsudo systemctl start grapevine\n")
 }

@@ -5,140 +5,102 @@ package deploy
 import (
 	"errors"
 	"fmt"
-	"io"
-	"maps"
-	"net/http"
 	"net/url"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"grapevine/internal/test/testkit"
 )
 
-// service is a service as docker compose config prints it.
-type service struct {
-	Command     []string
-	Environment map[string]string
-	ReadOnly    bool                `json:"read_only"`
-	NetworkMode string              `json:"network_mode"`
-	DependsOn   map[string]struct{} `json:"depends_on"`
-	Healthcheck struct{ Test []string }
-	Volumes     []struct {
-		Source, Target string
-		ReadOnly       bool `json:"read_only"`
-	}
-}
+// The addresses that the page names.
+const prometheus = "http://127.0.0.1:9090"
 
-// project plays Docker for the services of the compose file.
-type project struct {
-	image    image
-	lan      *lan
-	services map[string]service
-	volumes  map[string]string
-	hosts    map[string]*host
-}
+var publishedAPIs = []string{"127.0.0.1:9700", "127.0.0.1:9710", "127.0.0.1:9720", "127.0.0.1:9730"}
 
-// container returns the container of a service.
-func (p *project) container(t *testing.T, name string) container {
+func composeDir(t *testing.T) string {
 	t.Helper()
-	s, c := p.services[name], container{image: p.image}
-	if !s.ReadOnly {
-		t.Errorf("the root of %s can be written", name)
-	}
-	if s.NetworkMode != "none" && p.hosts[name] == nil {
-		p.hosts[name] = p.lan.add(t, name)
-	}
-	c.host = p.hosts[name]
-	for key, value := range s.Environment {
-		c.env = append(c.env, key+"="+value)
-	}
-	for _, v := range s.Volumes {
-		if p.volumes[v.Source] == "" {
-			p.volumes[v.Source] = p.image.newVolume(t)
-		}
-		c.mounts = append(c.mounts, p.volumes[v.Source]+":"+v.Target+map[bool]string{true: ":ro"}[v.ReadOnly])
-	}
-	return c
+	return filepath.Join(checkout(t), "deploy/compose")
 }
 
-// prepare runs the services that a service depends on, to their end.
-func (p *project) prepare(t *testing.T, name string) {
+func compose(t *testing.T, args string) string {
 	t.Helper()
-	for first := range p.services[name].DependsOn {
-		p.prepare(t, first)
-		p.container(t, first).run(t, p.services[first].Command...)
-	}
+	return shell(t, composeDir(t), "docker compose "+args)
 }
 
-// up starts the peers, and waits until they are healthy.
-func (p *project) up(t *testing.T) (peers []*process, addrs []string) {
-	t.Helper()
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(p.services)), func(name string) bool { return !strings.HasPrefix(name, "peer-") })
-	for _, name := range names {
-		p.prepare(t, name)
-		peers, addrs = append(peers, p.container(t, name).start(t, p.services[name].Command...)), append(addrs, p.hosts[name].api())
-	}
-	for _, name := range names {
-		testkit.WaitNoError(t, name+" is healthy", func() error {
-			_, err := try(p.container(t, name).command(p.services[name].Healthcheck.Test[1:]...))
-			return err
-		})
-	}
-	return peers, addrs
-}
+// composePeer returns the container of the peer with an index.
+func composePeer(i int) container { return container(fmt.Sprintf("grapevine-peer-%d-1", i)) }
 
-// The four peers do the main job, Prometheus sees it, and after a stop the chain goes on.
-func TestCompose(t *testing.T) {
-	p := &project{image: loadImage(t), lan: newLAN(t), volumes: map[string]string{}, hosts: map[string]*host{}}
-	p.services = decode[struct{ Services map[string]service }](t, run(t, "docker-compose", "--file", "compose/compose.yaml", "config", "--format", "json")).Services
-	peers, addrs := p.up(t)
-	load := startLoad(t, func() []string { return addrs })
-	checkMonitoring(t, p.startPrometheus(t))
-	for _, peer := range peers { // under load, so that the last ones stop with transactions that no block takes
-		checkConfined(t, peer)
-		checkStopsSoon(t, peer)
-	}
-	p.up(t)
-	p.container(t, "peer-1").run(t, "tx", "submit", "hello, world", "--wait")
-	load.check(t, addrs)
-}
+// After the page's commands the chain goes on in new containers. Prometheus sees it, and no kill or stop loses a transaction.
+func TestComposeRunsFourPeersAsThePageSays(t *testing.T) {
+	useDocker(t)
+	wantTexts(t, shell(t, checkout(t), commands(t, composeBlock)), "block 1")
 
-// startPrometheus starts this machine's Prometheus with the files of the service, and returns its URL.
-func (p *project) startPrometheus(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	for _, v := range p.services["prometheus"].Volumes {
-		if filepath.IsAbs(v.Source) {
-			run(t, "cp", v.Source, filepath.Join(dir, filepath.Base(v.Target)))
+	compose(t, "up --detach --wait")
+	if statusOf(t, publishedAPIs[1]).Height == 0 {
+		t.Error("the chain has ended with its containers")
+	}
+	load := startLoad(t, func() []string { return publishedAPIs })
+	checkMonitoring(t)
+
+	compose(t, "kill peer-0")
+	compose(t, "exec peer-1 peer tx submit 'three continue' --wait")
+	compose(t, "up --detach --wait")
+
+	for i := range publishedAPIs { // under load, so that the last ones stop with transactions that no block takes
+		composePeer(i).checkConfined(t, noNewPrivileges)
+		composePeer(i).checkStopsSoon(t)
+	}
+	compose(t, "up --detach --wait")
+	compose(t, "exec peer-1 peer tx submit 'all are back' --wait")
+	load.check(t, publishedAPIs)
+
+	for _, name := range strings.Fields(docker(t, "ps", "--all", "--filter", "ancestor=grapevine", "--format", "{{.Names}}")) {
+		if container(name).inspect(t, "{{.HostConfig.ReadonlyRootfs}}") != "true" {
+			t.Errorf("the root of %s can be written", name)
 		}
 	}
-	config := filepath.Join(dir, "prometheus.yml")
-	run(t, "promtool", "check", "config", config)
-	program, err := exec.LookPath("prometheus")
-	must(t, err)
-	serve(t, "unshare", "--mount", "sh", "-euc", `mount --bind "$0" /etc/hosts && exec "$@"`, p.lan.hostsFile,
-		program, "--config.file="+config, "--storage.tsdb.path="+dir+"/data", "--web.listen-address=127.0.0.1:9090")
-	return "http://127.0.0.1:9090"
 }
 
-func get(address string) (string, error) {
-	res, err := http.Get(address)
-	if err != nil {
-		return "", err
+func TestComposeRequiresTLSAndTokensAsThePageSays(t *testing.T) {
+	useDocker(t)
+	dir := composeDir(t)
+	t.Cleanup(func() { must(t, os.RemoveAll(dir+"/secrets")) })
+	shell(t, dir, commands(t, secureBlock))
+	wantTexts(t, shell(t, dir, commands(t, clientBlock)), "block 1")
+
+	testkit.WaitNoError(t, "Prometheus scrapes all peers", func() error {
+		answer, err := get(prometheus + "/api/v1/targets")
+		if err == nil && strings.Count(answer, `"health":"up"`) != len(publishedAPIs) {
+			err = errors.New(answer)
+		}
+		return err
+	})
+
+	ask := func(api string, flags ...string) error {
+		_, err := try(exec.Command("peer", append([]string{"status", "--api", "https://" + api, "--tls-ca", dir + "/secrets/api/api.crt"}, flags...)...))
+		return err
 	}
-	defer res.Body.Close()
-	body, err := io.ReadAll(res.Body)
-	if err == nil && res.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", res.Status, body)
+	token := "--token-file=" + dir + "/secrets/alice.token"
+	for _, api := range publishedAPIs {
+		must(t, ask(api, token))
+		wantTexts(t, fmt.Sprint(ask(api)), "token")
+		if _, err := get("http://" + api + "/v1/status"); err == nil {
+			t.Errorf("%s answers without TLS", api)
+		}
 	}
-	return string(body), err
+
+	shell(t, dir, "peer token revoke --file secrets/api/api.tokens alice")
+	for _, api := range publishedAPIs {
+		wantTexts(t, fmt.Sprint(ask(api, token)), "token")
+		must(t, ask(api, "--token-file="+dir+"/secrets/prometheus.token"))
+	}
 }
 
 // checkMonitoring checks that each query of the board has data, and that the alerts are evaluated and silent.
-func checkMonitoring(t *testing.T, prometheus string) {
+func checkMonitoring(t *testing.T) {
 	t.Helper()
 	variables := strings.NewReplacer("$job", "grapevine", "$instance", ".*", "$__rate_interval", "20s")
 	type board struct {

@@ -1,11 +1,15 @@
 //go:build linux
 
-// root and other programs, and run only under test.sh, which gives them namespaces of their own.
+// Package deploy tests the deployments. Most of its tests need root and other programs, and run only under test.sh, which gives them
+// namespaces of their own.
 package deploy
 
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"strings"
@@ -73,6 +77,37 @@ func read(t *testing.T, path string) string {
 	text, err := os.ReadFile(path)
 	must(t, err)
 	return string(text)
+}
+
+func get(address string) (string, error) {
+	res, err := http.Get(address)
+	if err != nil {
+		return "", err
+	}
+	defer res.Body.Close()
+	body, err := io.ReadAll(res.Body)
+	if err == nil && res.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", res.Status, body)
+	}
+	return string(body), err
+}
+
+// awaitAnswer waits until a GET of the address succeeds.
+func awaitAnswer(t *testing.T, address string) {
+	t.Helper()
+	testkit.WaitNoError(t, address+" answers", func() error {
+		_, err := get(address)
+		return err
+	})
+}
+
+func wantTexts(t *testing.T, got string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(got, text) {
+			t.Errorf("there is no %q in\n%s", text, got)
+		}
+	}
 }
 
 // serve runs a server until the test ends. If the test has failed, it logs the end of the server's output.

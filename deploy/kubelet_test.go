@@ -27,19 +27,24 @@ type pod struct {
 		Hostname, Subdomain        string
 		InitContainers, Containers []podContainer
 		Volumes                    []podVolume
-		SecurityContext            struct{ FSGroup int }
+		SecurityContext            struct{ RunAsUser, RunAsGroup, FSGroup int }
 	}
 }
 
 type podContainer struct {
-	Args []string
-	Env  []struct {
+	Image string
+	Args  []string
+	Env   []struct {
 		Name, Value string
 		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
 	}
 	VolumeMounts []struct {
 		Name, MountPath string
 		ReadOnly        bool
+	}
+	SecurityContext struct {
+		ReadOnlyRootFilesystem, AllowPrivilegeEscalation bool
+		Capabilities                                     struct{ Drop []string }
 	}
 	ReadinessProbe struct{ HTTPGet struct{ Path string } }
 	Lifecycle      struct {
@@ -60,23 +65,31 @@ type podVolume struct {
 // runningPod is a pod that the fake kubelet has started.
 type runningPod struct {
 	pod
-	host    *host
-	process *process
-	ready   bool
-	stopAt  time.Time // when preStop ends; zero: the pod is not being deleted
+	container container
+	proc      string // of its process
+	api       string
+	ready     bool
+	stopAt    time.Time // when preStop ends; zero: the pod is not being deleted
 }
 
-// kubelet is a fake scheduler and kubelet for a real API server: it runs the pods that controllers create, as containers.
+// kubelet is a fake scheduler and kubelet for a real API server: it runs the pods that controllers create, as Docker's containers.
 type kubelet struct {
 	cluster *cluster
-	image   image
-	lan     *lan
+	started int                    // number of pods so far
 	claims  map[string]string      // directories, by the names of the claims
 	pods    map[string]*runningPod // by name
 	stopped []string               // names of the pods that have stopped, in order
 
 	mu    sync.Mutex
 	addrs []string // guarded by mu; the APIs of the pods that have been ready and still run
+}
+
+// newKubelet creates the pods' network, and starts a control plane at its gateway.
+func newKubelet(t *testing.T) *kubelet {
+	t.Helper()
+	useDocker(t)
+	docker(t, "network", "create", "--subnet", "10.97.0.0/24", "pods")
+	return &kubelet{cluster: startCluster(t), claims: map[string]string{}, pods: map[string]*runningPod{}}
 }
 
 // serving returns the addresses at which clients may submit. Clients keep their connections to a pod that has left the Service.
@@ -108,20 +121,38 @@ func (k *kubelet) start(t *testing.T, p pod) {
 	t.Helper()
 	name := p.Metadata.Name
 	k.cluster.call(t, "POST", "pods/"+name+"/binding", fmt.Sprintf(`{"metadata": {"name": %q}, "target": {"name": "node"}}`, name))
-	running := &runningPod{pod: p, host: k.lan.add(t, p.Spec.Hostname+"."+p.Spec.Subdomain+".default.svc.cluster.local")}
 	for _, spec := range p.Spec.InitContainers {
-		c, args := k.container(t, running, spec)
-		c.run(t, args...)
+		docker(t, append([]string{"run", "--rm", "--network=none"}, k.runArgs(t, p, spec)...)...)
 	}
-	c, args := k.container(t, running, p.Spec.Containers[0])
-	running.process = c.start(t, args...)
-	k.pods[name] = running
+
+	k.started++
+	ip := fmt.Sprintf("10.97.0.%d", k.started+1)
+	dnsName := p.Spec.Hostname + "." + p.Spec.Subdomain + ".default.svc.cluster.local"
+	detached := []string{"run", "--detach", "--no-healthcheck", "--name", name, "--network=pods", "--ip", ip, "--network-alias", dnsName}
+	docker(t, append(detached, k.runArgs(t, p, p.Spec.Containers[0])...)...)
+
+	c := container(name)
+	c.checkConfined(t, noNewPrivileges)
+	k.pods[name] = &runningPod{pod: p, container: c, proc: c.proc(t), api: ip + ":9700"}
 }
 
-// container returns a container of a pod, and its arguments.
-func (k *kubelet) container(t *testing.T, p *runningPod, spec podContainer) (c container, args []string) {
+// runArgs returns the arguments of docker run for a container of a pod.
+func (k *kubelet) runArgs(t *testing.T, p pod, spec podContainer) []string {
 	t.Helper()
-	c = container{image: k.image, host: p.host}
+	args := []string{
+		fmt.Sprintf("--user=%d:%d", p.Spec.SecurityContext.RunAsUser, p.Spec.SecurityContext.RunAsGroup),
+		fmt.Sprintf("--read-only=%t", spec.SecurityContext.ReadOnlyRootFilesystem),
+		fmt.Sprintf("--security-opt=no-new-privileges=%t", !spec.SecurityContext.AllowPrivilegeEscalation),
+	}
+	for _, capability := range spec.SecurityContext.Capabilities.Drop {
+		args = append(args, "--cap-drop="+capability)
+	}
+	for _, m := range spec.VolumeMounts {
+		volume := p.Spec.Volumes[slices.IndexFunc(p.Spec.Volumes, func(v podVolume) bool { return v.Name == m.Name })]
+		source := k.volume(t, volume, p.Spec.SecurityContext.FSGroup)
+		args = append(args, fmt.Sprintf("--mount=type=bind,source=%s,target=%s,readonly=%t", source, m.MountPath, m.ReadOnly))
+	}
+
 	fields := map[string]string{"metadata.name": p.Metadata.Name}
 	for key, value := range p.Metadata.Labels {
 		fields["metadata.labels['"+key+"']"] = value
@@ -129,16 +160,15 @@ func (k *kubelet) container(t *testing.T, p *runningPod, spec podContainer) (c c
 	var variables []string // pairs of a reference and its value
 	for _, v := range spec.Env {
 		value := strings.NewReplacer(variables...).Replace(v.Value) + fields[v.ValueFrom.FieldRef.FieldPath]
-		c.env, variables = append(c.env, v.Name+"="+value), append(variables, "$("+v.Name+")", value)
+		args = append(args, "--env="+v.Name+"="+value)
+		variables = append(variables, "$("+v.Name+")", value)
 	}
+
+	args = append(args, spec.Image)
 	for _, arg := range spec.Args {
 		args = append(args, strings.NewReplacer(variables...).Replace(arg))
 	}
-	for _, m := range spec.VolumeMounts {
-		volume := p.Spec.Volumes[slices.IndexFunc(p.Spec.Volumes, func(v podVolume) bool { return v.Name == m.Name })]
-		c.mounts = append(c.mounts, k.volume(t, volume, p.Spec.SecurityContext.FSGroup)+":"+m.MountPath+map[bool]string{true: ":ro"}[m.ReadOnly])
-	}
-	return c, args
+	return args
 }
 
 // volume returns the directory of a volume. It belongs to root and to the pod's group.
@@ -170,12 +200,10 @@ func (k *kubelet) volume(t *testing.T, v podVolume, group int) string {
 // probe tells the API server when a pod's readiness changes.
 func (k *kubelet) probe(t *testing.T, p *runningPod) {
 	t.Helper()
-	select {
-	case <-p.process.ended:
-		t.Fatalf("%s has ended by itself: %v", p.Metadata.Name, p.process.cmd.ProcessState)
-	default:
+	if hasEnded(p.proc) {
+		t.Fatalf("%s has ended by itself, with the code %s", p.Metadata.Name, docker(t, "wait", p.Metadata.Name))
 	}
-	_, err := get("http://" + p.host.api() + p.Spec.Containers[0].ReadinessProbe.HTTPGet.Path)
+	_, err := get("http://" + p.api + p.Spec.Containers[0].ReadinessProbe.HTTPGet.Path)
 	if p.ready == (err == nil) {
 		return
 	}
@@ -185,8 +213,8 @@ func (k *kubelet) probe(t *testing.T, p *runningPod) {
 	k.cluster.call(t, "PATCH", "pods/"+p.Metadata.Name+"/status", fmt.Sprintf(`{"status": {"phase": "Running", "conditions": [%s]}}`, condition))
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !slices.Contains(k.addrs, p.host.api()) {
-		k.addrs = append(k.addrs, p.host.api())
+	if !slices.Contains(k.addrs, p.api) {
+		k.addrs = append(k.addrs, p.api)
 	}
 }
 
@@ -194,12 +222,12 @@ func (k *kubelet) probe(t *testing.T, p *runningPod) {
 func (k *kubelet) stop(t *testing.T, p *runningPod) {
 	t.Helper()
 	name := p.Metadata.Name
-	took := p.process.stop(t)
+	took := p.container.stop(t)
 	t.Logf("%s has stopped at %s, after %v", name, time.Now().UTC().Format(time.StampMilli), took.Round(time.Millisecond))
 	k.mu.Lock()
-	k.addrs = slices.DeleteFunc(k.addrs, func(addr string) bool { return addr == p.host.api() })
+	k.addrs = slices.DeleteFunc(k.addrs, func(addr string) bool { return addr == p.api })
 	k.mu.Unlock()
-	p.host.remove(t)
+	docker(t, "rm", name)
 	delete(k.pods, name)
 	k.stopped = append(k.stopped, name)
 	k.cluster.call(t, "DELETE", "pods/"+name+"?gracePeriodSeconds=0", "")

@@ -17,18 +17,13 @@ import (
 // release is an installation of the chart in a cluster, with what its operator has.
 type release struct {
 	*kubelet
-	peer    string // path of the program
 	network string // directory of peer provision network
 }
 
 // install installs the chart for a new permissioned network, waits for its four pods, and returns their peer IDs.
 func install(t *testing.T, values string) (*release, []string) {
 	t.Helper()
-	i, lan := loadImage(t), newLAN(t)
-	r := &release{
-		kubelet: &kubelet{cluster: startCluster(t), image: i, lan: lan, claims: map[string]string{}, pods: map[string]*runningPod{}},
-		peer:    filepath.Join(i.root, "usr/bin/peer"), network: filepath.Join(t.TempDir(), "mynet"),
-	}
+	r := &release{kubelet: newKubelet(t), network: filepath.Join(t.TempDir(), "mynet")}
 	ids := r.provision(t, "--permissioned")
 	r.upgrade(t, values)
 	r.settle(t, 4)
@@ -38,7 +33,7 @@ func install(t *testing.T, values string) (*release, []string) {
 // provision makes the keys and the Secret, and returns the peer IDs.
 func (r *release) provision(t *testing.T, flags ...string) []string {
 	t.Helper()
-	out := run(t, r.peer, append([]string{"provision", "network", r.network, "--output", "json"}, flags...)...)
+	out := run(t, "peer", append([]string{"provision", "network", r.network, "--output", "json"}, flags...)...)
 	run(t, "sh", "-euc", `kubectl create secret generic mynet --from-file="$0" --dry-run=client -o yaml | kubectl apply --server-side -f -`, r.network)
 	return decode[struct {
 		IDs []string `json:"peer_ids"`
@@ -48,13 +43,13 @@ func (r *release) provision(t *testing.T, flags ...string) []string {
 // upgrade installs or upgrades the release with the required values and some others.
 func (r *release) upgrade(t *testing.T, values string) {
 	t.Helper()
-	run(t, "helm", append([]string{"upgrade", "--install", "grapevine", chart, "--set", values}, required...)...)
+	run(t, "helm", append([]string{"upgrade", "--install", "grapevine", chart, "--set", "image.tag=latest", "--set", values}, required...)...)
 }
 
 // ask runs a command of the peer program at pod 0.
 func (r *release) ask(t *testing.T, args ...string) string {
 	t.Helper()
-	return run(t, r.peer, append(args, "--api", r.pods["grapevine-0"].host.api())...)
+	return run(t, "peer", append(args, "--api", r.pods["grapevine-0"].api)...)
 }
 
 func (r *release) propose(t *testing.T, flags ...string) {
@@ -170,7 +165,7 @@ func TestClusterRecovers(t *testing.T) {
 			if r.claims["home-"+name] == "" || r.pods[name] == nil {
 				return fmt.Errorf("%s has not started", name)
 			}
-			status, err := get("http://" + r.pods[name].host.api() + "/v1/status")
+			status, err := get("http://" + r.pods[name].api + "/v1/status")
 			if err != nil || decode[struct{ Height int }](t, status).Height < tip {
 				return fmt.Errorf("%s is below %d: %s, %v", name, tip, status, err)
 			}

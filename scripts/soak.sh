@@ -149,8 +149,8 @@ Usage: scripts/soak.sh --long
                 with TLS, tokens and writers, and a stranger must read and write nothing. It
                 takes root, curl, grpcurl, Prometheus, Chromium, OpenSSL and OpenSSH
   --deploy      instead of a testnet: the parts image, compose, chart, cluster, ansible and
-                rename, in namespaces of this machine. It takes root, and says which
-                programs it lacks
+                rename, in namespaces of this machine. It starts a Docker engine of its own,
+                and pulls no image. It takes root, and says which programs it lacks
   -n PEERS      how many peers (default 20)
   --rate R      transactions a second (default 500)
   --duration D  how long, such as 2m or 1d (default 30s)

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -125,26 +127,34 @@ func (r *narrowReader) Write(text []byte) (int, error) {
 }
 
 func TestSlowReaderGetsTheEndOfTheLog(t *testing.T) {
-	for name, c := range map[string]struct{ lines, notices int }{"a backlog": {500, 0}, "a full queue": {2000, 1}} {
+	for _, lines := range []int{5, 500, 2000} {
 		synctest.Test(t, func(t *testing.T) {
 			var reader narrowReader
 			out := newLossyLog(&reader, "text")
-			for range 10 { // uses up the writer's patience
-				fmt.Fprintln(out, strings.Repeat("x", 4000))
-			}
-			for range c.lines {
+			for range lines {
 				fmt.Fprintln(out, strings.Repeat("x", 1000))
 			}
 			fmt.Fprintln(out, "stopped")
-			out.flush()
 
+			begun := time.Now()
+			out.flush()
 			log := reader.String()
-			if notices := strings.Count(log, "log lines lost"); !strings.HasSuffix(log, "x\nstopped\n") || notices != c.notices {
-				t.Errorf("%s: the log has %d bytes and %d notices, and ends with %q", name, len(log), notices, log[len(log)-20:])
+			if took := time.Since(begun); took > 3*logTimeout || !strings.HasSuffix(log, "x\nstopped\n") {
+				t.Errorf("%d lines: after %v the log ends with %q", lines, took, log[len(log)-20:])
+			}
+
+			counted := strings.Count(log, "x\n")
+			for _, notice := range lostLines.FindAllStringSubmatch(log, -1) {
+				counted += testkit.Must(strconv.Atoi(notice[1]))
+			}
+			if counted != lines {
+				t.Errorf("%d of %d lines are written or counted as lost", counted, lines)
 			}
 		})
 	}
 }
+
+var lostLines = regexp.MustCompile(`"log lines lost" lines=(\d+)`)
 
 // With log_format = "json" all lines of a start that fails are JSON, whatever is wrong.
 func TestFailedStartSpeaksJSON(t *testing.T) {

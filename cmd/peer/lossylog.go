@@ -29,10 +29,9 @@ type lossyLog struct {
 	mu        sync.Mutex
 	queue     [][]byte      // lines that the writing goroutine has not taken yet
 	size      int           // bytes in queue
-	enqueued  int           // number of all lines
-	finished  int           // number of lines that have been written or lost
 	lost      int           // number of lost lines that no notice has reported yet
 	drained   chan struct{} // closed when that goroutine ends; nil: none runs
+	hasEnded  bool          // flush was called
 	waitsPaid time.Time     // when the waits so far will be within logWaitShare
 }
 
@@ -57,15 +56,13 @@ func (l *lossyLog) Write(line []byte) (int, error) {
 func (l *lossyLog) enqueue(line []byte) (drained <-chan struct{}, allowance time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.size >= maxQueuedLog {
-		l.dequeue()
-		l.lost++
-		l.finished++
+	if l.hasEnded {
+		return nil, 0
 	}
 
+	l.dropOldest(maxQueuedLog)
 	l.queue = append(l.queue, bytes.Clone(line))
 	l.size += len(line)
-	l.enqueued++
 	if l.drained != nil {
 		return nil, 0
 	}
@@ -76,6 +73,14 @@ func (l *lossyLog) enqueue(line []byte) (drained <-chan struct{}, allowance time
 	debt := max(0, time.Until(l.waitsPaid))
 	l.waitsPaid = time.Now().Add(debt)
 	return l.drained, logTimeout - debt/logWaitShare
+}
+
+// dropOldest loses lines until fewer bytes than a limit are queued, or only one line. The caller holds mu.
+func (l *lossyLog) dropOldest(limit int) {
+	for l.size >= limit && len(l.queue) > 1 {
+		l.dequeue()
+		l.lost++
+	}
 }
 
 // dequeue removes the oldest line. The caller holds mu.
@@ -111,7 +116,6 @@ func (l *lossyLog) drain() {
 		_, err := l.out.Write(text)
 		l.mu.Lock()
 
-		l.finished += lines
 		if err == nil {
 			l.lost -= reported
 		} else {
@@ -122,21 +126,22 @@ func (l *lossyLog) drain() {
 	l.drained = nil
 }
 
-// flush waits until the lines so far are written, or the reader has taken none for logTimeout.
+// flush ends the log. If the reader does not take all lines within logTimeout, it gets only the last ones, so that it delays neither
+// a stop nor a crash.
 func (l *lossyLog) flush() {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	for goal := l.enqueued; l.finished < goal; {
-		drained, before := l.drained, l.finished
-
-		l.mu.Unlock()
-		awaitClosed(drained, logTimeout)
-		l.mu.Lock()
-
-		if l.finished == before {
-			return
-		}
+	l.hasEnded = true
+	drained := l.drained
+	l.mu.Unlock()
+	if drained == nil {
+		return
 	}
+	awaitClosed(drained, logTimeout)
+
+	l.mu.Lock()
+	l.dropOldest(maxLogWrite / 2) // leaves room for the notice
+	l.mu.Unlock()
+	awaitClosed(drained, 2*logTimeout) // for the write that is under way, and the last one
 }
 
 // awaitClosed waits until a channel is closed or the time is over, and returns how long that took.

@@ -10,7 +10,7 @@ home=$2
 
 # ssh-agent runs a command in its own place, with SSH_AUTH_SOCK set.
 if [[ -z ${AGENT_DIR-} ]]; then
-	export AGENT_DIR=$home/agent
+	export AGENT_DIR=$home/agent-$$ # an agent deletes its socket up to 10 s after its peer has ended, when the next run may have that home
 	export SOFTHSM2_CONF=$AGENT_DIR/softhsm.conf
 	mkdir -m 700 "$AGENT_DIR"
 	echo "directories.tokendir = $AGENT_DIR" >"$SOFTHSM2_CONF"

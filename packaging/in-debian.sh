@@ -97,10 +97,10 @@ time_of() { systemctl show -P "$2TimestampMonotonic" "$1"; }
 key_in_agent() {
 	local old agent
 	say 'the key moves into an agent'
-	(umask 077 && peer key export --home "$home" --format openssh >/root/peer.secret)
+	(umask 077 && peer key export --home "$home" --format openssh >/etc/grapevine-key)
 	peer key export --home "$home" >/tmp/identity.pub
 	mv /tmp/identity.pub "$home/identity.key"
-	printf '#!/bin/sh\nexec ssh-add /root/peer.secret\n' | install /dev/stdin /etc/grapevine/add-key
+	printf '#!/bin/sh\nexec ssh-add /etc/grapevine-key\n' | install /dev/stdin /etc/grapevine/add-key
 	sed -i '1i key_agent = "/run/grapevine-agent/socket"' "$settings"
 	systemctl enable grapevine-agent
 	systemctl restart grapevine

@@ -29,8 +29,8 @@ Without arguments it runs the quick steps, which need only Go and take a few min
   package    this platform's archive, unpacked outside the checkout, commits a transaction
 
 Those need Git, a C compiler, Python with cryptography, Node, npm, micromamba, OpenSSL, OpenSSH,
-curl, jq, ShellCheck and Chromium, and a few tests need root. What cannot run is skipped, and named
-at the end. If CI is set, that is a failure. On Debian, .ci/run installs the packages. On macOS,
+curl, jq, HAProxy, ShellCheck and Chromium, and a few tests need root. What cannot run is skipped,
+and named at the end. If CI is set, that is a failure. On Debian, .ci/run installs the packages. On macOS,
 the steps browser and package need GNU's tar and coreutils.
 
 --changed runs what your changes affect: all tests of the edited packages, the quick tests of
@@ -116,7 +116,7 @@ skip() { printf 'skipped %s\n' "$1" | tee -a "$work/skipped"; }
 # Records which programs and privileges are missing, since the tests that need them skip themselves in silence.
 note_missing() {
 	local program
-	for program in curl jq node openssl ssh-agent; do
+	for program in curl haproxy jq node openssl ssh-agent; do
 		command -v "$program" >/dev/null || skip "the tests that need $program"
 	done
 

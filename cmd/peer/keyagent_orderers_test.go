@@ -158,7 +158,7 @@ func TestLargeLeaderOutlastsSlowSignersAndAFloodOfRequests(t *testing.T) {
 	endFlood()
 	flood.Wait()
 
-	// A busy machine can change the leader too, so only the campaign judges this. The bound has to be positive.
+	// CPU contention also causes round changes, so only scripts/soak.sh enforces this. A bound must be positive: 0.5 allows none.
 	testkit.AtMostInRealTime(t, "changes of the leader", n.roundChanges(t)-changesBefore, 0.5)
 	endAndCheck()
 }

@@ -9,8 +9,8 @@ import (
 // enter the stripes' trees at this peer. While the orderer is unavailable, the peer can stand in for the orderer: it
 // becomes the root of those stripes of the shared forest that have no root.
 
-// standInOdds makes it unlikely that two peers become stand-ins at the same time (a guess): a peer that finds a stripe without a
-// root becomes its root with a probability of 1/standInOdds.
+// A peer that finds a stripe's tree without a root becomes its temporary root with a probability of 1/standInOdds (a guess). So
+// two peers rarely do that at the same time.
 const standInOdds = 8
 
 // isStandInRoot reports whether this peer is the root of the tree as a stand-in for the orderer: it has a latency, but

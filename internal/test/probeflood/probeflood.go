@@ -48,8 +48,13 @@ func Send(ctx context.Context, genesis block.ID, address string, replies *atomic
 		return
 	}
 
+	hello := wire.Hello{
+		Genesis: genesis, Base: 1,
+		VersionLow: 1, VersionHigh: 1 << 10,
+		Instance: 1, Started: time.Now(), Clock: time.Now(),
+	}
 	writer := wire.NewWriter(stream)
-	writer.Write(wire.EncodeControl(wire.Hello{Genesis: genesis, VersionLow: 1, VersionHigh: 1 << 10, Base: 1, Clock: time.Now(), Instance: 1, Started: time.Now()}))
+	writer.Write(wire.EncodeControl(hello))
 	for range probesPerConnection {
 		writer.Write(wire.EncodeControl(wire.Probe{}))
 	}

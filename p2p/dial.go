@@ -3,6 +3,7 @@ package p2p
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -38,6 +39,9 @@ type target struct {
 	linked   bool      // there is a connection
 	next     time.Time // time of the next dial; unused while dialling or linked is set
 	logAt    int       // number of failures at which the next log line is due
+
+	isRetry     bool // the current or next dial follows a failure
+	isAbandoned bool // the dial in progress is being cancelled: see hasten
 }
 
 func newDials(seed uint64) *dials {
@@ -55,11 +59,21 @@ func (d *dials) add(info peer.AddrInfo, linked bool) {
 	d.targets = slices.Insert(d.targets, i, &target{info: info, linked: linked})
 }
 
-// hasten makes the next dial to a target due, and keeps the following delays short.
-func (d *dials) hasten(now time.Time, p peer.ID) {
-	if t := d.find(p); t != nil && t.Failures > 0 {
-		t.next, t.Since = now, now
+// hasten makes the next dial to a target due, and keeps the following delays short. It reports whether the caller must cancel
+// the dial in progress. That one has begun during the outage, so its handshake may not retransmit for seconds. Its successor is
+// never cancelled, or repeated news of a peer could prevent every connection.
+func (d *dials) hasten(now time.Time, p peer.ID) (mustCancel bool) {
+	t := d.find(p)
+	if t == nil || t.Failures == 0 {
+		return false
 	}
+	t.next, t.Since = now, now
+
+	mustCancel = t.dialling && t.isRetry && !t.linked
+	if mustCancel {
+		t.isRetry, t.isAbandoned = false, true
+	}
+	return mustCancel
 }
 
 // remove removes a peer.
@@ -144,15 +158,19 @@ func (d *dials) ended(now time.Time, p peer.ID) {
 	if t == nil || !t.dialling {
 		return
 	}
-	t.dialling = false
-	d.active--
-	if !t.linked {
+
+	if !t.linked && !t.isAbandoned {
 		d.failed(now, t)
 	}
+	t.dialling, t.isAbandoned = false, false
+	d.active--
 }
 
 // failed counts a failure and determines the time of the next dial.
-func (d *dials) failed(now time.Time, t *target) { t.next = now.Add(t.Failed(now, d.rng)) }
+func (d *dials) failed(now time.Time, t *target) {
+	t.next = now.Add(t.Failed(now, d.rng))
+	t.isRetry = true
+}
 
 // shouldLog reports whether the caller has to log a failure. The first failure is logged. Each further line is logged
 // when the number of failures has at least doubled since the last line. The number may skip a power of two, since a
@@ -188,9 +206,24 @@ func (d *dials) search(p peer.ID) (int, bool) {
 	return slices.BinarySearchFunc(d.targets, p, func(t *target, p peer.ID) int { return cmp.Compare(t.info.ID, p) })
 }
 
+// startDial runs a dial that the loop can cancel.
+func (h *Host) startDial(ctx context.Context, info peer.AddrInfo) {
+	info = h.withOtherTransport(info)
+	ctx, cancel := context.WithCancel(ctx)
+	h.cancelDial[info.ID] = cancel
+
+	h.running.Go(func() {
+		defer cancel()
+		h.dial(ctx, info)
+	})
+}
+
 // dial makes one attempt to connect to a peer.
 func (h *Host) dial(ctx context.Context, info peer.AddrInfo) {
 	err := h.dialer.reach(ctx, info)
+	if err != nil && ctx.Err() != nil {
+		err = ctx.Err()
+	}
 	h.post(call(func(now time.Time) { h.dialEnded(now, info.ID, err) }))
 }
 
@@ -209,7 +242,12 @@ func (d *dialer) dialAddrs(ctx context.Context, p peer.ID, addrs []ma.Multiaddr)
 
 // dialEnded handles the result of a dial.
 func (h *Host) dialEnded(now time.Time, p peer.ID, err error) {
+	delete(h.cancelDial, p)
 	h.dials.ended(now, p)
+	if errors.Is(err, context.Canceled) {
+		return
+	}
+
 	err = h.explainCertificate(now, err)
 	if err == nil {
 		h.metrics.dials.WithLabelValues("connected").Inc()

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"grapevine/dissemination/deadline"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -44,6 +46,7 @@ type loopState struct {
 	pairings       pairings
 	admission      admission
 	dials          *dials
+	cancelDial     map[peer.ID]context.CancelFunc // of the dials in progress
 	members        *membership.Core
 	memberLog      memberLog
 	nextTopicCheck time.Time // when checkTopic is next due
@@ -97,8 +100,7 @@ func (h *Host) loop(ctx context.Context) error {
 			return err
 		}
 		for _, info := range h.dials.due(now) {
-			info = h.withOtherTransport(info)
-			h.running.Go(func() { h.dial(ctx, info) })
+			h.startDial(ctx, info)
 		}
 		timer.Reset(time.Until(h.deadline()))
 	}

@@ -368,7 +368,9 @@ func (h *Host) connect(now time.Time, c membership.Contact) {
 	}
 	linked := h.pairings.byPeer[wire.PeerID(id.String())] != nil
 	h.dials.add(info, linked)
-	h.dials.hasten(now, id)
+	if h.dials.hasten(now, id) {
+		h.cancelDial[id]()
+	}
 }
 
 // release stops dialling a peer, and closes the connections to the peer that this host has dialled. It does

@@ -73,11 +73,11 @@ func (f *forest) assignStripes(now time.Time) {
 }
 
 // releaseRelay takes a stripe from its first relay, and reports whether it has done so. If the relay delivers, however slowly, the
-// stripe is handed over. If too many handovers are under way for that, a relay that is not overloaded keeps the stripe until one ends.
+// stripe is handed over. If its last handover is still under way, a relay that is not overloaded keeps the stripe until that ends.
 func (f *forest) releaseRelay(now time.Time, stripe int, n *neighbour) bool {
 	delivers := !n.relay.silent && n.relay.withholdsUntil <= f.height()
 	if delivers && f.isRootOrderer() && f.mayLinger(n) {
-		if len(f.byStripe[stripe].children) == 1 && f.lingeringStripes().count() < maxLingering {
+		if len(f.byStripe[stripe].children) == 1 {
 			f.linger(now, stripe, n)
 			return true
 		}

@@ -18,8 +18,6 @@ import (
 const (
 	// lingerFor is how long a parent keeps sending over an expiring link.
 	lingerFor = improveFor + time.Second
-	// maxLingering is the maximum number of stripes that the orderer sends twice.
-	maxLingering = stripes / 2
 	// expiringFor is how long a link counts as expiring. A connection that lasts longer has been selected again.
 	expiringFor = 10 * time.Second
 )
@@ -90,14 +88,6 @@ func (f *forest) linger(now time.Time, stripe int, child *neighbour) {
 	f.handoverAt = deadline.Earliest(f.handoverAt, link.lingerUntil)
 	f.children--
 	f.effects.Send(child.id, &message.Graft{Forest: f.id, Expiring: 1 << stripe})
-}
-
-// lingeringStripes returns the stripes in which a child lingers.
-func (f *forest) lingeringStripes() (set stripeSet) {
-	for _, n := range f.peers {
-		set |= f.link(n).lingering
-	}
-	return set
 }
 
 // lastingChild returns the latest child in a stripe that does not linger, or nil.

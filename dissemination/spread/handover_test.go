@@ -20,6 +20,14 @@ func withChild(latency uint8) *Spreader {
 	return s
 }
 
+// lingeringStripes returns the stripes in which a child lingers.
+func (f *forest) lingeringStripes() (set stripeSet) {
+	for _, n := range f.peers {
+		set |= f.link(n).lingering
+	}
+	return set
+}
+
 // highest returns the highest latency that was advertised in a stripe.
 func highest(list []sent, stripe int) (latency uint8) {
 	ms, _ := only[*message.Stripes](list)
@@ -117,16 +125,22 @@ func TestOlderPeersAreNotToldOfExpiry(t *testing.T) {
 	}
 }
 
-// However many neighbours arrive, handovers add at most half to the orderer's upload.
-func TestOrdererHandsOverFewStripesAtATime(t *testing.T) {
+// However many neighbours arrive, handovers at most double the orderer's upload.
+func TestOrdererSendsNoStripeMoreThanTwice(t *testing.T) {
 	s := rootOf(t)
 	for i, p := range names(64)[8:] {
 		s.PeerUp(at(200+10*i), p)
 		s.SupportsForests(at(200+10*i), p)
 		run(s, 200+10*i, 210+10*i)
 	}
-	if got := s.shared.lingeringStripes().count(); got != maxLingering {
-		t.Errorf("%d stripes linger, want %d", got, maxLingering)
+
+	if s.shared.lingeringStripes() == 0 {
+		t.Fatal("no stripe is being handed over")
+	}
+	for i := range stripes {
+		if receivers := len(s.shared.byStripe[i].children); receivers < 1 || receivers > 2 {
+			t.Errorf("stripe %d has %d receivers", i, receivers)
+		}
 	}
 }
 

@@ -103,9 +103,6 @@ func (f *forest) findMoves(now time.Time, n *neighbour, best *[stripes]move) {
 		}
 		gain := time.Duration(int(t.latency)-int(f.latencyVia(n, i))) * message.LatencyUnit
 		gain += crowding(f.link(t.parent).parentIn.count()-1, t.parent) - crowding(link.parentIn.count(), n)
-		if isCrowded {
-			gain -= n.distance() // neighbours with room come first, unless they are a hop later
-		}
 		isClearGain := gain >= hopCost // the uncertainty of the estimate
 		if !isClearGain || link.latencies[i] >= f.moveLimit(now, i) || !f.mayBeParent(now, n, i) {
 			continue

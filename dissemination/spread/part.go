@@ -76,7 +76,6 @@ type codedPart struct {
 	geometry   coding.Geometry
 	received   bitset // leaves received as shards
 	relayed    bitset // leaves relayed to all neighbours
-	owed       bitset // leaves that had not arrived when the part was complete, and that the children have not been sent
 	pooled     bitset // data symbols that the pool has; nil: unknown
 	symbols    int    // number of data and parity symbols that this peer has, from shards and from the pool
 	checked    int    // symbols at the last check of the progress (rescue.go)
@@ -85,7 +84,7 @@ type codedPart struct {
 }
 
 func newCodedPart(part message.Part, g coding.Geometry) *codedPart {
-	return &codedPart{part: part, geometry: g, received: newBitset(g.Leaves()), relayed: newBitset(g.Leaves()), owed: newBitset(g.Leaves())}
+	return &codedPart{part: part, geometry: g, received: newBitset(g.Leaves()), relayed: newBitset(g.Leaves())}
 }
 
 // setComplete marks the part as complete.
@@ -193,7 +192,6 @@ type retry struct {
 type reports struct {
 	sentAt time.Time // when the last report was sent
 	dueAt  time.Time // when the next report is due
-	short  bool      // the producer has been told that the planned shards are not enough
 }
 
 // blockStats counts the received shards of a block.

@@ -75,15 +75,8 @@ func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *me
 	// The producer sets both flags on leaves that many peers lack.
 	isExtra := m.Relay && m.Striped && s.isProducerOf(b, from.id)
 
-	// Children in the stripe may lack the shards too.
-	isAwaited := false
-	if b.isDetour(m) {
-		// Only the parent is believed, or any member could repeat a block along a whole tree.
-		isAwaited = b.forest.byStripe[m.ViaStripe-1].parent == from
-	} else if m.Striped {
-		owedLeaves := b.part(m.Part).owed.take(m.Span)
-		isAwaited = owedLeaves > 0
-	}
+	// The children on a detour may lack the shards too. Only the parent is believed, or any member could repeat a block along a whole tree.
+	isAwaited := b.isDetour(m) && b.forest.byStripe[m.ViaStripe-1].parent == from
 	if !isExtra && !isAwaited {
 		return
 	}

@@ -130,17 +130,27 @@ func TestFullLinksGetNoMoreParity(t *testing.T) {
 	}
 }
 
-// Relays with full links get more time before their shards go to others.
+// Relays whose acknowledgements queue on full links keep their shards.
 func TestRelaysWithFullLinksGetMoreTime(t *testing.T) {
 	s, d := open(producer, 10), described(t, 1, 1_000_000)
 	s.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
-	run(s, 0, 50)
-	x := s.pacer.inFlight[0]
-	s.pacer.blockAcks = 100
-	free := s.pacer.silentAt(x)
-	s.pacer.queuedAcks = 50
-	if full := s.pacer.silentAt(x); full.Sub(x.sent) != 2*free.Sub(x.sent) { // the relay's round-trip time is still unknown
-		t.Errorf("a relay counts as silent after %v, and if links are full after %v, want twice that", free.Sub(x.sent), full.Sub(x.sent))
+
+	const queueing = 400
+	answers := map[int][]sent{}
+	for ms := range 10_000 {
+		answers[ms+queueing] = run(s, ms, ms)
+		for _, x := range answers[ms] {
+			if m, ok := x.msg.(*message.Shards); ok {
+				s.OnShardsAck(at(ms), x.to, &message.ShardsAck{ShortBlockID: m.ShortBlockID, Part: m.Part, First: m.Span.First})
+			}
+		}
+	}
+
+	b := s.entry(d.ID)
+	for leaf := range b.plannedLeaves(message.PartBody) {
+		if relays := b.source.body.leaves[leaf].relays; relays != 1 {
+			t.Fatalf("leaf %d was sent to %d relays, want 1", leaf, relays)
+		}
 	}
 }
 

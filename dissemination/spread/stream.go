@@ -22,8 +22,9 @@ const (
 	streamGap = 500 * time.Millisecond
 	// maxBundledLeaves is the maximum size of a body in bundles. The stripes of larger ones have long spans anyway.
 	maxBundledLeaves = 512
-	// cautionTime is how long a peer treats blocks as single ones after it has missed an announcement or has had to request
-	// shards, and a producer after a quarter of its neighbours has reported missing leaves (guesses).
+	// cautionTime is how long a peer treats blocks as single ones after it has had to request shards, and a producer after a
+	// quarter of its neighbours has reported missing leaves (guesses). Without the latter, the p99 of a stream is 50 % higher if a
+	// fifth of 60 peers withhold shards.
 	cautionTime = 2 * time.Second
 	// maxMissedBlocks is the number of blocks in bundles after which a parent that sends nothing is excluded. It often has a single
 	// bundle to send, which may be missing further up. Without this patience, the p99 of a stream among 50 peers with 2 % loss
@@ -114,12 +115,6 @@ func (m *sendModel) streamLeaves(b *entry) int {
 // announcement has to go to random neighbours.
 func (s *Spreader) AnnouncementTargets(now time.Time, d message.Block) (to []wire.PeerID, ok bool) {
 	f := s.forestFor(d.Signer)
-	hasEarlyShards := slices.ContainsFunc(s.early.list, func(x earlyShards) bool {
-		return x.msg.ShortBlockID == d.ShortID() && now.Sub(x.at) > minSlack
-	})
-	if hasEarlyShards {
-		s.cautiousUntil = now.Add(cautionTime)
-	}
 	if !s.continuesStream(now, d.Height) || !f.hasRoutes() || !f.canUse() {
 		return nil, false
 	}

@@ -123,12 +123,6 @@ func (s *Spreader) completeStripes(now time.Time, b *entry) {
 			if len(leaves) == 0 {
 				continue
 			}
-			if b.isSmooth() && s.requester.overdueAt(b, i).After(now) {
-				for _, leaf := range leaves {
-					b.part(part).owed.add(leaf)
-				}
-				continue
-			}
 			for n := range b.forest.receivers(i) {
 				if s.relaysTo(b, n) {
 					s.sendRebuilt(b, n, part, leaves)
@@ -137,12 +131,6 @@ func (s *Spreader) completeStripes(now time.Time, b *entry) {
 		}
 	}
 	s.requester.reviewParents(now, b, awaited)
-}
-
-// isSmooth reports whether a large cold block has arrived without repair. What has not arrived is then mostly the parity that was
-// sent last, which few children need. So it is relayed only when it arrives, to those that are not complete by then.
-func (b *entry) isSmooth() bool {
-	return b.isCold() && b.body.geometry.DataLeaves() > maxBundledLeaves && b.repair.rounds == 0
 }
 
 // reviewParents reports the completion of a block to the parents of the awaited stripes, and excludes parents that had

@@ -334,7 +334,7 @@ func TestParentsThatDeliverNothingAreExcluded(t *testing.T) {
 	}
 }
 
-// The parity that follows the completion of a large block is relayed once, and only when it arrives.
+// The parity that follows the completion of a large block is relayed once.
 func TestLateLeavesAreRelayedOnce(t *testing.T) {
 	s, d := wide(9), described(t, 1, 1<<20)
 	for _, p := range names(8) {
@@ -353,7 +353,7 @@ func TestLateLeavesAreRelayedOnce(t *testing.T) {
 	}
 	drained(s)
 	s.Completed(at(201), d.ID)
-	for step, want := range []int{0, 1, 0} {
+	for step, want := range []int{1, 0, 0} {
 		list, _ := drained(s)
 		if shards, _ := only[*message.Shards](list); len(shards) != want {
 			t.Errorf("after %d copies of the leaf, %d messages with shards are sent, want %d", step, len(shards), want)

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -170,7 +171,7 @@ func TestFalseHeightsAreIgnored(t *testing.T) {
 		t.Errorf("requested %+v, active %v, want no request for a gap of one block", r, e.Active())
 	}
 	e.Accepted(at(3200), 1)
-	if got := e.Deadline(); !got.Equal(at(3000).Add(lateAnswerTTL)) {
+	if got := e.Deadline(); !got.Equal(at(3000).Add(tuning.LateAnswerTTL)) {
 		t.Fatalf("deadline is %v after the start, want 10 min 3 s, when the late answer is no longer expected", got.Sub(start))
 	}
 }

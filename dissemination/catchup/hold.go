@@ -49,13 +49,11 @@ func (e *Engine) restartWait(now time.Time) {
 
 // isProgressing reports whether push and pull have been fast enough for gapTimeout.
 func (e *Engine) isProgressing() bool {
-	const seconds = int(gapTimeout / time.Second)
-
 	nextBytes := 0
 	for _, n := range e.peers {
 		nextBytes += n.nextBytes
 	}
-	if nextBytes >= minSoleRate*seconds {
+	if float64(nextBytes) >= minSoleRate*gapTimeout.Seconds() {
 		return true
 	}
 
@@ -65,7 +63,7 @@ func (e *Engine) isProgressing() bool {
 	if slices.ContainsFunc(e.peers, isSole) && slices.ContainsFunc(e.peers, couldCompete) {
 		return false
 	}
-	return e.otherBytes >= minRate*seconds
+	return float64(e.otherBytes) >= minRate*gapTimeout.Seconds()
 }
 
 // checkHold makes a slow request a late one, if another neighbour can be asked and this peer's own link is not the cause. Otherwise the

@@ -12,6 +12,7 @@ import (
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -122,7 +123,7 @@ const (
 	keptBlocks = 256
 	// gapDelay is the time between the discovery of a gap and the pull for it (a guess). On wide-area links, an
 	// announcement that is out of order usually arrives within this time.
-	gapDelay = 100 * time.Millisecond
+	gapDelay = tuning.RoundTrip
 	// pullSpan is the maximum number of announcements that answer a pull. The largest announcement has 60 kB of short
 	// IDs, and 16 such announcements have a megabyte.
 	pullSpan = 16
@@ -133,13 +134,6 @@ const (
 	// only if there is no other source. So a peer that always announces first and never answers causes one time-out
 	// per avoidFor instead of one per block.
 	avoidFor = 30 * time.Second
-	// lateAnswerTTL is the time after a request during which a late answer is expected (a guess). No request is lost
-	// while its connection is up, and a peer that cannot serve a request refuses it. A repeated request would only
-	// make a slow link carry the answer twice. The limit is needed only for faulty peers, which neither answer nor
-	// refuse.
-	lateAnswerTTL = 10 * time.Minute
-	// maxTimeoutGrowth is the maximum time-out as a multiple of the initial one.
-	maxTimeoutGrowth = 16
 	// maxSources is the maximum number of sources kept for a block. A source that has failed is replaced by a new
 	// one.
 	maxSources = 32
@@ -151,7 +145,7 @@ const (
 
 // maxTimeout returns the maximum time-out.
 func (c Config) maxTimeout() time.Duration {
-	return min(maxTimeoutGrowth*c.FetchTimeout, MaxFetchTimeout)
+	return min(tuning.MaxTimeoutGrowth*c.FetchTimeout, MaxFetchTimeout)
 }
 
 // Engine is one peer's protocol state for fresh blocks. It is not safe for concurrent use, starts no goroutine, and

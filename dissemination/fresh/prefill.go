@@ -1,11 +1,15 @@
 package fresh
 
-import "time"
+import (
+	"time"
+
+	"grapevine/internal/dissemination/tuning"
+)
 
 const (
 	// A transaction is recent if it has been in the orderer's pool for less than recentAge. Other peers probably do
 	// not have recent transactions yet (a guess: the batching delay, and the time for a few hops of gossip).
-	recentAge = 100 * time.Millisecond
+	recentAge = tuning.RoundTrip
 	// maxPrefillBytes is the maximum total size of the transactions that the orderer prefills. In a large network the
 	// announcement goes to a dozen neighbours, and each neighbour relays the transactions that it lacked.
 	maxPrefillBytes = 16 << 10

@@ -7,6 +7,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -29,7 +30,7 @@ func (e *Engine) OnFetch(now time.Time, from wire.PeerID, m *message.Fetch) {
 	default:
 		e.refusePending(b, func(waiting pendingRequest) bool { return waiting.peer == from }) // the neighbour's last request has timed out
 		// The request waits for half of the requester's time-out, so that a refusal arrives before the time-out.
-		wait := min(m.Wait, maxTimeoutGrowth*e.cfg.FetchTimeout) / 2
+		wait := min(m.Wait, tuning.MaxTimeoutGrowth*e.cfg.FetchTimeout) / 2
 		b.pending = append(b.pending, pendingRequest{peer: from, requestID: m.RequestID, indexes: m.Indexes, deadline: now.Add(wait)})
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -24,10 +25,9 @@ const (
 	lazyHops   = 3
 	lazyMargin = 30 * time.Millisecond
 	// lazyFanout is the number of random receivers of the lazy push, besides those in a second tree, if the last block
-	// was pushed less than streamGap ago. The next block then probably reveals a gap soon. Otherwise there are as many
+	// was pushed less than tuning.StreamGap ago. The next block then probably reveals a gap soon. Otherwise there are as many
 	// receivers as usual. With so many in a stream, 60 peers at 40 transactions a second receive more than twice the bytes.
 	lazyFanout = 1
-	streamGap  = 500 * time.Millisecond
 )
 
 // PushTree is this peer's place in the tree of a small block.
@@ -148,7 +148,7 @@ func (a *announcer) relayAlongTree(now time.Time, b *entry, from wire.PeerID, m 
 // pushLazily schedules the announcements without transactions, in place of the usual relay.
 func (a *announcer) pushLazily(now time.Time, b *entry, tree PushTree) {
 	count := a.fanout()
-	if now.Sub(a.pushedAt) < streamGap {
+	if now.Sub(a.pushedAt) < tuning.StreamGap {
 		count = lazyFanout
 	}
 	a.pushedAt = now

@@ -7,6 +7,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -15,15 +16,10 @@ import (
 const (
 	// pushJitter is how much later than the orderer another peer may receive and verify a pushed transaction (a guess).
 	pushJitter = 5 * time.Millisecond
-	// listedRate is the assumed rate of the producer's uplink in bytes a second: 50 Mbit/s. The announcements may take as long as the trip
-	// that they save, and have at most maxListedBytes together.
-	listedRate     = 50e6 / 8
+	// The announcements may take as long as the trip that they save, and have at most maxListedBytes together.
 	maxListedBytes = 256 << 10
 	// maxRiskedBytes is what the peers may request together if a claim is false, and no pool has the transactions: a quarter of a second.
-	maxRiskedBytes = listedRate / 4
-	// shardsAfterMiss is the number of blocks that go as shards after many peers had to request transactions. A request takes a round
-	// trip, while parity replaces what pools lack (a guess).
-	shardsAfterMiss = 32
+	maxRiskedBytes = tuning.UplinkRate / 4
 	// waryBlocks is for how many blocks that rely on the pools an orderer's miss is remembered.
 	waryBlocks = 8
 )
@@ -74,7 +70,7 @@ func (e *Engine) noteMiss(from wire.PeerID, bytes int) {
 	height, orderers := l.last.block.Height, len(e.orderers.Peers)
 	isHarmless := height >= l.wary && block.Quorum(orderers) < orderers
 	if !isHarmless {
-		l.cold = max(l.cold, height+shardsAfterMiss)
+		l.cold = max(l.cold, height+tuning.DoubtedBlocks)
 	}
 	l.wary = max(l.cold, height) + waryBlocks
 }
@@ -116,12 +112,12 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	}
 	if l := &e.listing; l.height > 0 {
 		if 4*int(e.stats.Served-l.served) > len(e.peers) {
-			l.resume = d.Height + shardsAfterMiss
+			l.resume = d.Height + tuning.DoubtedBlocks
 		}
 		l.height = 0
 	}
 	bytes := (d.IDListBytes + unknownBytes) * len(e.peers)
-	isShort := unknownBytes <= maxPrefillBytes && bytes <= min(int(trip.Seconds()*listedRate), maxListedBytes) && d.BodyBytes*len(e.peers) <= maxRiskedBytes
+	isShort := unknownBytes <= maxPrefillBytes && bytes <= min(int(trip.Seconds()*tuning.UplinkRate), maxListedBytes) && d.BodyBytes*len(e.peers) <= maxRiskedBytes
 	isNew := e.blocks[d.ID] == nil // a block that is sent again goes as shards, which need no pools
 	if !d.Coded() || !isShort || !isNew || 2*pooled <= len(proposed) || d.Height < e.listing.resume || e.cfg.Fanout > 0 || e.cfg.Mode == PullOnly {
 		return d.Coded()

@@ -10,6 +10,7 @@ import (
 	"grapevine/coding"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -105,9 +106,9 @@ func TestBlocksGoAsShardsAfterPoolsLackedTransactions(t *testing.T) {
 	for i := range 8 {
 		e.OnFetch(at(100), wire.PeerID(fmt.Sprint(i)), &message.Fetch{Block: b.ID, RequestID: 1, Indexes: []uint32{0}})
 	}
-	for height := uint64(2); height <= 2+shardsAfterMiss; height++ {
+	for height := uint64(2); height <= 2+tuning.DoubtedBlocks; height++ {
 		b, txs = codedBlock(height, 100, 0)
-		if got, want := e.Plan(at(200), b, txs), height < 2+shardsAfterMiss; got != want {
+		if got, want := e.Plan(at(200), b, txs), height < 2+tuning.DoubtedBlocks; got != want {
 			t.Errorf("block %d goes as shards: %v, want %v", height, got, want)
 		}
 	}
@@ -157,9 +158,9 @@ func TestBlocksBringTheirTransactionsAfterAnOrdererLackedMany(t *testing.T) {
 			fetch.Indexes = append(fetch.Indexes, uint32(i))
 		}
 		e.OnFetch(at(100), c.from, fetch)
-		for height := uint64(2); height <= 1+shardsAfterMiss; height++ {
+		for height := uint64(2); height <= 1+tuning.DoubtedBlocks; height++ {
 			b, txs = codedBlock(height, 100, 0)
-			asShards, want := e.Plan(at(200), b, txs), c.isCold && height <= shardsAfterMiss
+			asShards, want := e.Plan(at(200), b, txs), c.isCold && height <= tuning.DoubtedBlocks
 			if isCold := txs[0].LikelyUnknown(at(200)); isCold != want || asShards != want {
 				t.Errorf("%+v: block %d is cold: %v, and goes as shards: %v", c, height, isCold, asShards)
 			}
@@ -206,7 +207,7 @@ func TestOneLostPacketDoesNotTurnBlocksCold(t *testing.T) {
 		{"rare misses", []uint64{1, 1 + waryBlocks}, false},
 		{"two orderers", []uint64{1, 1}, true},
 		{"frequent misses", []uint64{1, 3}, true},
-		{"a miss right after the cold blocks", []uint64{1, 1, 1 + shardsAfterMiss}, true},
+		{"a miss right after the cold blocks", []uint64{1, 1, 1 + tuning.DoubtedBlocks}, true},
 	} {
 		e := meshProducer(50 * time.Millisecond)
 		orderers := map[block.PublicKey]wire.PeerID{{0}: "0", {1}: "1", {2}: "2", {3}: "self"}

@@ -3,11 +3,11 @@ package spread
 import (
 	"slices"
 	"time"
+
+	"grapevine/internal/dissemination/tuning"
 )
 
 const (
-	// firstRate is the initial estimate of the uplink's rate, in bytes per second: 50 Mbit/s (a guess).
-	firstRate = 50e6 / 8
 	// probeBytes is the size of a burst. One of less than half this size measures mostly the announcements before it.
 	probeBytes = 64 << 10
 	// In stripes few relays get the burst, and their acknowledgements wait behind the shards that they relay. With a burst of probeBytes,
@@ -34,7 +34,7 @@ type burstSample struct {
 //
 // Whatever else delays acknowledgements, the uplink is at least as fast as they arrive. Two thirds of the bytes count for this proven rate, so that
 // a third of the relays, by acknowledging early or late, at most double it or lower it by a third. The estimate stays above the proven rate, and
-// within maxUnproven times it. But lost packets also delay acknowledgements, so that only the slope takes the estimate below firstRate.
+// within maxUnproven times it. But lost packets also delay acknowledgements, so that only the slope takes the estimate below tuning.UplinkRate.
 func (b *burst) estimate(rate float64, sample burstSample) float64 {
 	const maxUnproven = 4
 	b.samples = append(b.samples, sample)
@@ -44,13 +44,13 @@ func (b *burst) estimate(rate float64, sample burstSample) float64 {
 	}
 	b.proven = max(b.proven, float64(b.acked)/b.longest.Seconds())
 	if b.bytes < probeBytes/2 { // it can only refute a low estimate
-		return max(rate, min(b.proven, firstRate))
+		return max(rate, min(b.proven, tuning.UplinkRate))
 	}
-	limit := max(min(rate, firstRate), maxUnproven*b.proven)
+	limit := max(min(rate, tuning.UplinkRate), maxUnproven*b.proven)
 	if slope := b.slope(); slope*limit >= 1 {
 		rate = 1 / slope
 	} else if slope > 0 { // it explains too little of the waits to justify more than the initial guess
-		rate = max(rate, firstRate)
+		rate = max(rate, tuning.UplinkRate)
 	}
 	return min(max(rate, b.proven), limit)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -67,11 +68,11 @@ func TestRateIsThatOfTheLink(t *testing.T) {
 }
 
 func TestRelaysAtUnknownDistancesLeaveTheRate(t *testing.T) {
-	b, rate := &burst{bytes: 28 * 2300}, firstRate
+	b, rate := &burst{bytes: 28 * 2300}, tuning.UplinkRate
 	for i := range 28 {
 		rate = b.estimate(rate, burstSample{ahead: i * 2300, bytes: 2300, wait: time.Duration(20+(i*73)%200) * time.Millisecond})
 	}
-	if rate != firstRate {
+	if rate != tuning.UplinkRate {
 		t.Errorf("inconsistent samples change the rate to %.0f", rate)
 	}
 }
@@ -80,33 +81,33 @@ func TestRelaysAtUnknownDistancesLeaveTheRate(t *testing.T) {
 func TestRateRecoversWithFairQueueing(t *testing.T) {
 	for _, members := range []int{31, 1000} {
 		u := newUplink(members)
-		u.propose(t, func(_ wire.PeerID, ahead, _ int) time.Duration { return transmit(ahead, firstRate/8) })
-		if u.pacer.rate > firstRate/4 {
+		u.propose(t, func(_ wire.PeerID, ahead, _ int) time.Duration { return transmit(ahead, tuning.UplinkRate/8) })
+		if u.pacer.rate > tuning.UplinkRate/4 {
 			t.Fatalf("after a slow burst the rate is %.0f", u.pacer.rate)
 		}
-		queued := u.propose(t, func(_ wire.PeerID, _, all int) time.Duration { return transmit(all, firstRate) })
-		if queued > 0 || u.pacer.rate < 0.9*firstRate {
-			t.Errorf("%d members: %d batches of the next block wait, and then the rate is %.0f, want %.0f", members, queued, u.pacer.rate, firstRate)
+		queued := u.propose(t, func(_ wire.PeerID, _, all int) time.Duration { return transmit(all, tuning.UplinkRate) })
+		if queued > 0 || u.pacer.rate < 0.9*tuning.UplinkRate {
+			t.Errorf("%d members: %d batches of the next block wait, and then the rate is %.0f, want %.0f", members, queued, u.pacer.rate, tuning.UplinkRate)
 		}
 	}
 }
 
 // With fair queueing the last packets of a burst's batches leave one after the other, which must not look like a fast link.
 func TestOrderOfTheLastTurnLeavesTheRate(t *testing.T) {
-	b, rate := &burst{bytes: 8 * 8400}, firstRate
+	b, rate := &burst{bytes: 8 * 8400}, tuning.UplinkRate
 	for i := range 8 {
-		wait := transmit(8*8400, firstRate) + time.Duration(i)*100*time.Microsecond
-		if rate = b.estimate(rate, burstSample{ahead: i * 8400, bytes: 8400, wait: wait}); rate != firstRate {
-			t.Fatalf("after %d acknowledgements the rate is %.0f, want %.0f", i+1, rate, firstRate)
+		wait := transmit(8*8400, tuning.UplinkRate) + time.Duration(i)*100*time.Microsecond
+		if rate = b.estimate(rate, burstSample{ahead: i * 8400, bytes: 8400, wait: wait}); rate != tuning.UplinkRate {
+			t.Fatalf("after %d acknowledgements the rate is %.0f, want %.0f", i+1, rate, tuning.UplinkRate)
 		}
 	}
 }
 
 func TestRateThatIsTooHighLastsForOneBlock(t *testing.T) {
 	u := newUplink(31)
-	u.pacer.rate = 100 * firstRate
-	if u.propose(t, func(_ wire.PeerID, _, all int) time.Duration { return transmit(all, firstRate) }); u.pacer.rate > 5*firstRate {
-		t.Errorf("the rate is %.0f, and that of the link %.0f", u.pacer.rate, firstRate)
+	u.pacer.rate = 100 * tuning.UplinkRate
+	if u.propose(t, func(_ wire.PeerID, _, all int) time.Duration { return transmit(all, tuning.UplinkRate) }); u.pacer.rate > 5*tuning.UplinkRate {
+		t.Errorf("the rate is %.0f, and that of the link %.0f", u.pacer.rate, tuning.UplinkRate)
 	}
 }
 
@@ -114,21 +115,21 @@ func TestRateThatIsTooHighLastsForOneBlock(t *testing.T) {
 func TestLyingRelaysChangeTheRateLittle(t *testing.T) {
 	for name, lie := range map[string]func(ahead, all int) time.Duration{
 		"at once":        func(int, int) time.Duration { return 0 },
-		"a fast link":    func(ahead, _ int) time.Duration { return transmit(ahead, 100*firstRate) },
-		"a slow link":    func(ahead, _ int) time.Duration { return transmit(ahead, firstRate/8) },
-		"all at the end": func(_, all int) time.Duration { return transmit(all, firstRate) },
+		"a fast link":    func(ahead, _ int) time.Duration { return transmit(ahead, 100*tuning.UplinkRate) },
+		"a slow link":    func(ahead, _ int) time.Duration { return transmit(ahead, tuning.UplinkRate/8) },
+		"all at the end": func(_, all int) time.Duration { return transmit(all, tuning.UplinkRate) },
 	} {
 		u := newUplink(31)
-		u.pacer.rate = firstRate / 8 // they must not keep it there either
+		u.pacer.rate = tuning.UplinkRate / 8 // they must not keep it there either
 		for range 20 {
 			u.propose(t, func(relay wire.PeerID, ahead, all int) time.Duration {
 				if relay < "p09" {
 					return lie(ahead, all)
 				}
-				return transmit(ahead, firstRate)
+				return transmit(ahead, tuning.UplinkRate)
 			})
-			if rate := u.pacer.rate; rate < firstRate/2 || rate > 2*firstRate {
-				t.Fatalf("%s: after block %d the rate is %.0f, and that of the link %.0f", name, u.height, rate, firstRate)
+			if rate := u.pacer.rate; rate < tuning.UplinkRate/2 || rate > 2*tuning.UplinkRate {
+				t.Fatalf("%s: after block %d the rate is %.0f, and that of the link %.0f", name, u.height, rate, tuning.UplinkRate)
 			}
 		}
 	}
@@ -157,10 +158,10 @@ func TestOnlyLostLeavesEndAStream(t *testing.T) {
 func TestRateRecoversBehindAConstantDelay(t *testing.T) {
 	for _, extra := range []time.Duration{40 * time.Millisecond, 60 * time.Millisecond} {
 		u := newUplink(31)
-		usual := func(_ wire.PeerID, ahead, _ int) time.Duration { return extra + transmit(ahead, firstRate) }
+		usual := func(_ wire.PeerID, ahead, _ int) time.Duration { return extra + transmit(ahead, tuning.UplinkRate) }
 		u.propose(t, usual)
 		before := u.pacer.rate
-		u.propose(t, func(_ wire.PeerID, ahead, _ int) time.Duration { return extra + transmit(ahead, firstRate/8) })
+		u.propose(t, func(_ wire.PeerID, ahead, _ int) time.Duration { return extra + transmit(ahead, tuning.UplinkRate/8) })
 		for range 5 {
 			u.propose(t, usual)
 		}

@@ -1,14 +1,15 @@
 package spread
 
-import "time"
+import (
+	"time"
+
+	"grapevine/internal/dissemination/tuning"
+)
 
 // The times that several parts of the package share.
 const (
-	// usualRoundTrip is the round-trip time of a wide-area link (a guess). A peer waits so long for the reactions of several
-	// neighbours, and assumes it for a link that it has not measured.
-	usualRoundTrip = 100 * time.Millisecond
 	// minTimeout is the minimum time-out of a request.
-	minTimeout = 2 * usualRoundTrip
+	minTimeout = 2 * tuning.RoundTrip
 	// minSilence is the minimum time without new shards of a block after which a peer reports missing leaves to its
 	// neighbours (a guess). The producer gets a report earlier, and can send more leaves within this time.
 	minSilence = 250 * time.Millisecond

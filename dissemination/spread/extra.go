@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -288,7 +289,7 @@ func (s *sender) queueMore(b *entry, part message.Part, leaves int) {
 	}
 	progress.extra += len(list)
 	if part == message.PartBody && b.source.reliesOnSlices {
-		s.doubtsSlicesUntil = b.block.Height + doubtedBlocks
+		s.doubtsSlicesUntil = b.block.Height + tuning.DoubtedBlocks
 	}
 	if len(b.source.suspects) == 0 {
 		b.source.sentTooLittle = true

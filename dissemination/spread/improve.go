@@ -6,6 +6,7 @@ import (
 
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 )
 
 // Trees that grow together are fast: each peer gives its room for children to the stripes that reach it first. A peer that loses a
@@ -30,7 +31,7 @@ func (f *forest) isImproving(now time.Time) bool { return now.Before(f.improveUn
 // beginImproving makes this peer look for better parents.
 func (f *forest) beginImproving(now time.Time) {
 	f.improveUntil = now.Add(improveFor)
-	f.improveAt = deadline.Earliest(f.improveAt, now.Add(usualRoundTrip))
+	f.improveAt = deadline.Earliest(f.improveAt, now.Add(tuning.RoundTrip))
 }
 
 // earlyLimit returns the latency below which a stripe is among the earlyStripes that reach a peer first.
@@ -52,7 +53,7 @@ func (f *forest) improveTrees(now time.Time) {
 	if !f.isImproving(now) || f.isRootOrderer() {
 		return
 	}
-	f.improveAt = now.Add(usualRoundTrip)
+	f.improveAt = now.Add(tuning.RoundTrip)
 	var best [stripes]move
 	for _, n := range f.peers {
 		if link := f.link(n); link.advertised && (n.hasDelivered || len(f.byHeight) == 0) {

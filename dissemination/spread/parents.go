@@ -6,6 +6,7 @@ import (
 
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 )
 
 // hasRoom reports whether a peer with a number of children accepts more of them without an urgent request.
@@ -96,7 +97,7 @@ func (f *forest) chooseParent(now time.Time, stripe int) *neighbour {
 	case t.urgentAt.IsZero():
 		// Other neighbours may advertise a route meanwhile. In a simulated network of 500 peers with 10 Mbit/s, the highest upload of
 		// a peer is 1.4 times the mean, and 1.8 times without this wait.
-		t.urgentAt = now.Add(usualRoundTrip)
+		t.urgentAt = now.Add(tuning.RoundTrip)
 	}
 	if t.urgentAt.After(now) {
 		f.growAt = deadline.Earliest(f.growAt, t.urgentAt)

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/coding"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -14,9 +15,6 @@ import (
 // nobody. Such a relay is on probation. It gets only a probe now and then, a parity leaf that no peer needs. The probation ends when
 // other peers have received a probe.
 const (
-	// maxProbationCost is how much longer the other relays may need for a block because they are fewer (a guess: less than the time
-	// to a peer's first report). Above it, only relays that have certainly withheld shards are left out.
-	maxProbationCost = 100 * time.Millisecond
 	// maxProbes is the maximum number of probes in a block.
 	maxProbes = 8
 	// maxProbeInterval is the maximum number of blocks between two probes of a relay. The interval doubles with each probe.
@@ -57,8 +55,12 @@ func (r *meshRelays) withoutProbation(relays []wire.PeerID, bodyBytes int) []wir
 		return time.Duration(float64(bodyBytes) * float64(len(r.peers)) / float64(relays) / r.pacer.rate * float64(time.Second))
 	}
 	isResponsive := func(p wire.PeerID) bool { return !r.byID[p].relay.silent }
-	if rest := without(func(*probation) bool { return true }); slices.ContainsFunc(rest, isResponsive) && takes(len(rest))-takes(len(relays)) <= maxProbationCost {
-		return rest
+
+	// The other relays need longer because they are fewer. If that costs more than a round trip, only those are left out that have
+	// certainly withheld shards.
+	trusted := without(func(*probation) bool { return true })
+	if slices.ContainsFunc(trusted, isResponsive) && takes(len(trusted))-takes(len(relays)) <= tuning.RoundTrip {
+		return trusted
 	}
 	if rest := without(func(p *probation) bool { return p.hasWithheld }); slices.ContainsFunc(rest, isResponsive) {
 		return rest

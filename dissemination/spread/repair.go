@@ -7,6 +7,7 @@ import (
 
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -307,7 +308,7 @@ func (q *requester) regraft(now time.Time, b *entry, n *neighbour, part message.
 
 // nextMissingAt returns when the next MissingShards may be sent. The interval doubles with each round, up to four round trips.
 func (q *requester) nextMissingAt(b *entry) time.Time {
-	return q.nextReport(b, b.repair.sentAt, usualRoundTrip<<min(b.repair.rounds-1, 2))
+	return q.nextReport(b, b.repair.sentAt, tuning.RoundTrip<<min(b.repair.rounds-1, 2))
 }
 
 // sendMissing sends MissingShards to the neighbours that have sent shards of the block. If they are few, or have not helped,

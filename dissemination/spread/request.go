@@ -8,6 +8,7 @@ import (
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -360,7 +361,7 @@ func (q *requester) expireRequests(now time.Time, b *entry) {
 		b.retry.timeouts++
 		b.retry.after[req.to] = now.Add(lateAnswerTTL)
 		if !req.answered && req.to != q.producerOf(b) {
-			q.timeout = min(2*q.timeout, 16*DefaultTimeout)
+			q.timeout = min(2*q.timeout, tuning.MaxTimeoutGrowth*DefaultTimeout)
 		}
 		return true
 	})

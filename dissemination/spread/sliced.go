@@ -13,10 +13,6 @@ import (
 // when the list arrives is then on its way, and parity or a request would make the link carry it twice. So the producer
 // plans no parity for sliced transactions, and a receiver waits for them before it repairs the block.
 
-// doubtedBlocks is the number of blocks that get parity shards again, after many peers have waited for slices that never came.
-// The cause may be a faulty origin that sends its slices only to the producer.
-const doubtedBlocks = 32
-
 // poolWait is the state of a block that waits for sliced transactions.
 type poolWait struct {
 	until     time.Time // zero: no slices are expected

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -13,7 +14,7 @@ func TestOrderersGetSmallProposalsDirectlyAfterASlowBurst(t *testing.T) {
 	const bytes = 20_000
 	u, _ := leadingUplink()
 	before := u.sender.votersFor(bytes)
-	u.propose(t, func(_ wire.PeerID, ahead, _ int) time.Duration { return transmit(ahead, firstRate/8) })
+	u.propose(t, func(_ wire.PeerID, ahead, _ int) time.Duration { return transmit(ahead, tuning.UplinkRate/8) })
 	for height := 2; height < 300; height++ {
 		now := 200 * height
 		u.Proposed(at(now), described(t, uint64(height), bytes), Unpooled{Symbols: 1 << 20})
@@ -24,6 +25,6 @@ func TestOrderersGetSmallProposalsDirectlyAfterASlowBurst(t *testing.T) {
 		}
 	}
 	if after := u.sender.votersFor(bytes); len(after) < len(before) {
-		t.Errorf("the rate is %.0f of %.0f, and %v get a proposal directly, want %v", u.pacer.rate, firstRate, after, before)
+		t.Errorf("the rate is %.0f of %.0f, and %v get a proposal directly, want %v", u.pacer.rate, tuning.UplinkRate, after, before)
 	}
 }

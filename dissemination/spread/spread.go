@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -74,7 +75,7 @@ func New(cfg Config, seed uint64) *Spreader {
 		blocks: map[uint64]*entry{},
 	}
 	shared := newForest(v, nil, 0)
-	p := &pacer{view: v, window: firstWindow, rate: firstRate}
+	p := &pacer{view: v, window: firstWindow, rate: tuning.UplinkRate}
 
 	return &Spreader{
 		view:    v,

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -18,8 +19,6 @@ import (
 //
 // All this relies on the trees. While they fail, blocks are sent as single ones, which also shows sooner which parents are faulty.
 const (
-	// streamGap is the longest interval between the blocks of a stream (a guess).
-	streamGap = 500 * time.Millisecond
 	// maxBundledLeaves is the maximum size of a body in bundles. The stripes of larger ones have long spans anyway.
 	maxBundledLeaves = 512
 	// cautionTime is how long a peer treats blocks as single ones after it has had to request shards, and a producer after a
@@ -36,7 +35,7 @@ const (
 func (v *view) continuesStream(now time.Time, height uint64) bool {
 	for _, b := range slices.Backward(v.byHeight) {
 		if b.block.Height < height {
-			return !v.fullMesh() && now.Sub(b.firstSeen) < streamGap && !now.Before(v.cautiousUntil)
+			return !v.fullMesh() && now.Sub(b.firstSeen) < tuning.StreamGap && !now.Before(v.cautiousUntil)
 		}
 	}
 	return false

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/tuning"
 	"grapevine/p2p/wire"
 )
 
@@ -106,7 +107,7 @@ type treeLink struct {
 }
 
 // distance returns the one-way latency to the neighbour.
-func (n *neighbour) distance() time.Duration { return cmp.Or(n.latency, usualRoundTrip/2) }
+func (n *neighbour) distance() time.Duration { return cmp.Or(n.latency, tuning.RoundTrip/2) }
 
 // SetPath sets the statistics of the connection to a neighbour.
 func (s *Spreader) SetPath(p wire.PeerID, path wire.Path) {

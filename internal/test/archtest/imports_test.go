@@ -46,7 +46,7 @@ var guards = []struct {
 var cores = []string{
 	"block", "chain", "proof", "coding/code.go", "coding/cap.go", "coding/geometry.go", "coding/tree.go", "p2p/wire", "p2p/membership", "dissemination/message", "dissemination/arrival", "dissemination/effect",
 	"dissemination/deadline", "dissemination/fresh", "dissemination/spread", "dissemination/catchup", "dissemination/observe", "dissemination/protocol", "dissemination/txs", "p2p/pairing.go", "internal/p2p/penalty", "ordering/cutter.go", "ordering/quorum.go", "ordering/raft",
-	"internal/ordering/bft", "internal/ordering/clearance", "internal/ordering/cutting", "internal/ordering/placement", "internal/dissemination/finality", "internal/dissemination/txorder", "internal/dissemination/txpace", "internal/dissemination/txroute", "internal/dissemination/txslice", "internal/app/backlog", "internal/app/divergence", "testnet/baseline/fabric",
+	"internal/ordering/bft", "internal/ordering/clearance", "internal/ordering/cutting", "internal/ordering/placement", "internal/dissemination/finality", "internal/dissemination/tuning", "internal/dissemination/txorder", "internal/dissemination/txpace", "internal/dissemination/txroute", "internal/dissemination/txslice", "internal/app/backlog", "internal/app/divergence", "testnet/baseline/fabric",
 	"internal/dissemination/urgency", "internal/p2p/link", "internal/p2p/upkeep", "internal/p2p/fec/meter.go", "internal/p2p/fec/shape.go", "internal/p2p/fec/sender.go", "internal/p2p/fec/receiver.go",
 }
 

@@ -20,7 +20,8 @@ const (
 	maxListedBytes = 256 << 10
 	// maxRiskedBytes is what the peers may request together if a claim is false, and no pool has the transactions: a quarter of a second.
 	maxRiskedBytes = tuning.UplinkRate / 4
-	// waryBlocks is for how many blocks that rely on the pools an orderer's miss is remembered.
+	// waryBlocks is for how many blocks that rely on the pools an orderer's miss is remembered. If a single miss
+	// counted, txs-bft-loss would exceed its bounds.
 	waryBlocks = 8
 )
 

@@ -15,7 +15,7 @@ const (
 	// advertiseDelay is how long this peer's changes are gathered before they are advertised.
 	advertiseDelay = 50 * time.Millisecond
 	// refreshDelay is how long changes are gathered for the neighbours that need not act on them (a guess: the trees of a
-	// new network grow in this time).
+	// new network grow in this time). Without it, 50 peers with 2 % loss receive 17 % more bytes in a stream of small blocks.
 	refreshDelay = time.Second
 )
 

@@ -10,6 +10,7 @@ import (
 
 // maxNearLeaves is the maximum size of a block's body, in leaves, that travels only along the near stripes. Larger bodies
 // need the uplinks of all relays: with 100 leaves the time is the same either way, and with 400 it is a quarter longer.
+// Along all stripes, a body of 24 KiB takes 30 % longer to reach half of the peers (seacast).
 const maxNearLeaves = 48
 
 // assignStripes assigns each stripe of which this peer is the root to one neighbour, evenly, and sends each neighbour

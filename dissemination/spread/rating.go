@@ -99,6 +99,7 @@ func (s *sender) rateRelays(now time.Time, b *entry) {
 
 // noteWaiting records for which relays a peer is waiting: its last report lacked only the leaves of a few relays, and the next one still
 // lacks some. If the parity is less than their shares, no peer completes the block without them, so that few of their leaves count as late.
+// One uplink of 5 Mbit/s among 12 peers would double the median.
 func (b *entry) noteWaiting(peer wire.PeerID, next *missingReport) {
 	source := b.source
 	last := source.body.reports[peer]

@@ -29,7 +29,7 @@
 //   - A peer relays a leaf once. In a full mesh, it relays the leaves that the producer has sent to it as a relay. In
 //     stripes, it relays every leaf that is new. No sender makes it upload more than a few bodies (share.go).
 //   - Leaves of a known block reach the core only after they have been verified against the root in its header.
-//   - Every request is answered with leaves or a refusal. A peer is not asked again for leaves that it may still send,
+//   - Every request is answered with leaves or a refusal, unless a later one replaces it. A peer is not asked again for leaves that it may still send,
 //     except by one of several orderers whose block makes too little progress (rescue.go).
 //   - The producer sends no faster than relays acknowledge shards (pacer.go, burst.go). Shards that a relay does not
 //     acknowledge go to another relay.

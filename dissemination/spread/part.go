@@ -192,6 +192,7 @@ type retry struct {
 type reports struct {
 	sentAt time.Time // when the last report was sent
 	dueAt  time.Time // when the next report is due
+	short  bool      // the producer has been told that the planned shards are not enough
 }
 
 // blockStats counts the received shards of a block.

@@ -113,6 +113,7 @@ func (n *neighbour) distance() time.Duration { return cmp.Or(n.latency, tuning.R
 func (s *Spreader) SetPath(p wire.PeerID, path wire.Path) {
 	if n, latency := s.byID[p], path.Delay; n != nil && latency > 0 {
 		n.latency, n.relay.path = latency, path
+		s.requester.noteLatency(latency)
 		n.relay.minRTT, n.relay.rttKnown = 2*latency, true
 	}
 }

@@ -128,7 +128,7 @@ func (s *settings) table() []setting {
 		{"catchup", cli.Bool(&s.Catchup), "fetch ranges of blocks when this peer is far behind"},
 		{"fanout", cli.Count(&s.Fresh.Fanout, 0, fresh.MaxFanout), "number of neighbours to which a new block is pushed; 0: computed from the network's size"},
 		{"pull_every", cli.Duration(&s.Fresh.PullEvery), "mean time between periodic pulls of new blocks; 0s means " + cli.FormatDuration(fresh.DefaultPullEvery)},
-		{"fetch_timeout", cli.Duration(&s.Fresh.FetchTimeout), "initial time-out of a request for a block's transactions, restarted by progress, at most " + cli.FormatDuration(fresh.MaxFetchTimeout) + "; 0s means " + cli.FormatDuration(fresh.DefaultFetchTimeout)},
+		{"fetch_timeout", cli.Duration(&s.Fresh.FetchTimeout), "initial time-out of a request for a block's transactions or shards, restarted by progress, at most " + cli.FormatDuration(fresh.MaxFetchTimeout) + "; 0s means " + cli.FormatDuration(fresh.DefaultFetchTimeout)},
 		{"neighbours", cli.WithDefault(cli.Count(&s.Neighbours, 0, 1<<10), cli.Count(new(membership.DefaultActive), 0, 0)), "number of neighbours in a large network, at most 192; in a network of up to twice as many peers, all peers are neighbours; must be the same for all peers"},
 		{"gossip_txs", cli.Bool(&s.GossipTxs), "send the transactions of this peer's clients to every pool at once; otherwise a large network routes them to the orderers, which takes about half the traffic"},
 		{"max_members", cli.WithDefault(cli.Count(&s.MaxMembers, 0, 1<<20), cli.Count(new(membership.DefaultMaxMembers), 0, 0)), "maximum number of members of the network that this peer remembers"},

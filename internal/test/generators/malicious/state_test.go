@@ -200,7 +200,8 @@ func (w *world) mayVetoSnapshots(s stateStep) bool {
 	altersHash := func(fault string) bool {
 		return slices.Contains([]string{"a lying signer", "an equivocating signer", "garbled outcomes"}, fault)
 	}
-	return w.setup.Orderers == 1 && slices.ContainsFunc(s.Faults, altersHash)
+	hasOtherHash := w.setup.State.Diverges || slices.ContainsFunc(s.Faults, altersHash)
+	return w.setup.Orderers == 1 && hasOtherHash
 }
 
 // awaitCertificate waits until the archive's newest snapshot is certified.

@@ -20,8 +20,8 @@ const (
 	maxListedBytes = 256 << 10
 	// maxRiskedBytes is what the peers may request together if a claim is false, and no pool has the transactions: a quarter of a second.
 	maxRiskedBytes = tuning.UplinkRate / 4
-	// waryBlocks is for how many blocks that rely on the pools an orderer's miss is remembered. If a single miss
-	// counted, txs-bft-loss would exceed its bounds.
+	// The producer stops relying on the mempools if an orderer lacks transactions twice within waryBlocks blocks. If it stopped
+	// at the first time, the scenario txs-bft-loss would exceed its bounds.
 	waryBlocks = 8
 )
 
@@ -118,7 +118,11 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 		l.height = 0
 	}
 	bytes := (d.IDListBytes + unknownBytes) * len(e.peers)
-	isShort := unknownBytes <= maxPrefillBytes && bytes <= min(int(trip.Seconds()*tuning.UplinkRate), maxListedBytes) && d.BodyBytes*len(e.peers) <= maxRiskedBytes
+	fitsPrefill := unknownBytes <= maxPrefillBytes
+	savesTime := bytes <= min(int(trip.Seconds()*tuning.UplinkRate), maxListedBytes)
+	risksLittle := d.BodyBytes*len(e.peers) <= maxRiskedBytes
+	isShort := fitsPrefill && savesTime && risksLittle
+
 	isNew := e.blocks[d.ID] == nil // a block that is sent again goes as shards, which need no pools
 	if !d.Coded() || !isShort || !isNew || 2*pooled <= len(proposed) || d.Height < e.listing.resume || e.cfg.Fanout > 0 || e.cfg.Mode == PullOnly {
 		return d.Coded()

@@ -56,8 +56,8 @@ func (r *meshRelays) withoutProbation(relays []wire.PeerID, bodyBytes int) []wir
 	}
 	isResponsive := func(p wire.PeerID) bool { return !r.byID[p].relay.silent }
 
-	// The other relays need longer because they are fewer. If that costs more than a round trip, only those are left out that have
-	// certainly withheld shards.
+	// Each relay that is excluded adds to the upload of the others. If excluding all relays on probation would delay the block by more
+	// than a round trip, the producer excludes only those that have withheld shards.
 	trusted := without(func(*probation) bool { return true })
 	if slices.ContainsFunc(trusted, isResponsive) && takes(len(trusted))-takes(len(relays)) <= tuning.RoundTrip {
 		return trusted

@@ -11,7 +11,8 @@ import (
 // them the shards itself. In stripes they are the same as those in the trees, and each orderer passes them on to its children.
 
 // minRelaysPerVoter is how many other relays a full mesh needs for each orderer. An orderer relays no shards that it has already, and its
-// report of a block says little about the relays. Without the direct shards, a cold block among 100 peers takes 18 % longer.
+// report of a block says little about the relays.
+// If the orderers got their shards only through relays, a block of unknown transactions would take 18 % longer among 100 peers.
 const minRelaysPerVoter = 3
 
 // sendToVoters sends other orderers as many of a proposed block's queued leaves as they need.

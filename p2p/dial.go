@@ -218,11 +218,14 @@ func (h *Host) startDial(ctx context.Context, info peer.AddrInfo) {
 	})
 }
 
+// errDialCancelled ends a dial that this host has given up. It says nothing about the peer.
+var errDialCancelled = errors.New("the dial was cancelled")
+
 // dial makes one attempt to connect to a peer.
 func (h *Host) dial(ctx context.Context, info peer.AddrInfo) {
 	err := h.dialer.reach(ctx, info)
 	if err != nil && ctx.Err() != nil {
-		err = ctx.Err()
+		err = errDialCancelled
 	}
 	h.post(call(func(now time.Time) { h.dialEnded(now, info.ID, err) }))
 }
@@ -244,7 +247,7 @@ func (d *dialer) dialAddrs(ctx context.Context, p peer.ID, addrs []ma.Multiaddr)
 func (h *Host) dialEnded(now time.Time, p peer.ID, err error) {
 	delete(h.cancelDial, p)
 	h.dials.ended(now, p)
-	if errors.Is(err, context.Canceled) {
+	if errors.Is(err, errDialCancelled) {
 		return
 	}
 

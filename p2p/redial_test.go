@@ -1,6 +1,7 @@
 package p2p
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -32,6 +33,19 @@ func TestNewsOfAPeerReplacesOneDial(t *testing.T) {
 			t.Fatal("its successor is cancelled too")
 		}
 	}
+}
+
+// A transport may report its own failure as a cancellation.
+func TestOnlyDialsThatTheHostCancelsAreNotCounted(t *testing.T) {
+	n := listen(t, 0, nil)
+	failures := n.metrics.dials.WithLabelValues("failed")
+
+	n.dialEnded(time.Now(), "p", errDialCancelled)
+	n.dialEnded(time.Now(), "p", fmt.Errorf("handshake: %w", context.Canceled))
+	if got := valueOf(t, failures); got != 1 {
+		t.Errorf("%v dials count as failed, want 1", got)
+	}
+	n.start().stop(t)
 }
 
 // The outages end at different points of the dials' handshakes and back-offs. A backlog waits a second for the neighbours.

@@ -29,7 +29,6 @@ type entry struct {
 	relayed       bool          // this peer has relayed the announcement
 	pushed        bool          // this peer has sent it along the block's tree: see tree.go
 	isPrivate     bool          // see message.Private
-	partial       int           // number of partial seals that have arrived
 	seal          *message.Seal // goes before each announcement, since this peer has admitted the block only with it; nil: none
 
 	isSignatureSent bool // this peer's orderer has sent its signature to all neighbours

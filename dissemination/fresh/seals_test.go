@@ -45,8 +45,9 @@ func TestOnlyAnOrderersNeighbourRelaysItsPartialSeal(t *testing.T) {
 	}
 }
 
-func TestAssembledSealGoesToFewPeersThatAssembleSeals(t *testing.T) {
-	for partial, want := range map[int]int{2: 9, 3: 5 + 1} {
+func TestAssembledSealReachesPeersThatAssembleNone(t *testing.T) {
+	const want = 9
+	for _, partial := range []int{2, 3} {
 		e, m := withUnsealedBlock(1000)
 		for range partial {
 			e.PartlySealed("a", m)

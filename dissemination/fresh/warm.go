@@ -91,8 +91,7 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	if !e.fullMesh() {
 		return d.Coded()
 	}
-	network := e.Network(now)
-	trip, minAge := network.RoundTrip/2, pushedAge(len(proposed))
+	trip, minAge := e.Network(now).RoundTrip/2, pushedAge(len(proposed))
 	pooled, unknownBytes := 0, 0
 	for i := range proposed {
 		t := &proposed[i]
@@ -100,8 +99,7 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 		// one false claim must not cost a slow leader its round either.
 		copies := t.Size * len(e.peers)
 		isTooLarge := copies > maxRiskedBytes || (e.orderers.NeedSeal && copies > maxListedBytes)
-		isStray := network.Sliced && !t.Pushed // it has not come the usual way, so that peers might wait for it in vain
-		t.isDoubted = !t.Sliced && (isTooLarge || isStray || (d.Coded() && e.doubtsPools(d)))
+		t.isDoubted = !t.Sliced && (isTooLarge || (d.Coded() && e.doubtsPools(d)))
 
 		hasArrived := t.Sliced || (t.Pushed && now.Add(trip).Sub(t.Arrived) >= minAge)
 		t.isPooled = hasArrived && !t.Routed && !t.isDoubted

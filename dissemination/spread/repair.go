@@ -344,9 +344,6 @@ func (s *Spreader) OnMissingShards(now time.Time, from wire.PeerID, m *message.M
 			return
 		}
 	}
-	if b.block.Producer == s.cfg.Self && s.fullMesh() && n.reach == 0 && s.mostHave(b) && now.Sub(b.firstSeen) < saveUplinkFor {
-		return // a slow peer repeats its report to the producer many times, and probably has other sources
-	}
 	need := neighbourLeaves{n, m.Part, bitsetOf(m.Leaves, b.part(m.Part).geometry.Leaves())}
 	r := &b.repair
 	r.needs = slices.DeleteFunc(r.needs, func(x neighbourLeaves) bool { return x.from == n && x.part == m.Part })

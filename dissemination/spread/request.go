@@ -71,7 +71,8 @@ func (b *entry) silence() time.Duration {
 }
 
 // estimatedRest estimates when the missing planned leaves will have arrived, at the average rate so far. The estimate
-// prevents requests over slow links, which requests would make even slower.
+// prevents requests over slow links, which requests would make even slower. Without it, the overloaded origin of
+// testnet/bench/rules/few-hubs.toml refuses fewer transactions, but they take three times as long.
 func (b *entry) estimatedRest() time.Duration {
 	received := b.body.received.count()
 	if received == 0 {
@@ -118,6 +119,11 @@ func (q *requester) rebuild(b *entry) {
 	}
 }
 
+// SetCatchUp sets the function that reports whether catch-up brings the block at a height, which is then not repaired.
+func (s *Spreader) SetCatchUp(brings func(height uint64) bool) {
+	s.requester.catchUpBrings = brings
+}
+
 // requestMissing requests the missing leaves of a block that will probably not arrive unrequested.
 func (q *requester) requestMissing(now time.Time, b *entry) {
 	b.retry.checkAt = time.Time{}
@@ -125,7 +131,7 @@ func (q *requester) requestMissing(now time.Time, b *entry) {
 	if c.complete || c.rebuilding || q.awaitPool(now, b) {
 		return
 	}
-	if !q.hasTurn(b) {
+	if q.catchUpBrings != nil && q.catchUpBrings(b.block.Height) {
 		b.retry.checkAt = now.Add(pollInterval)
 		b.rescue.postpone(b.retry.checkAt)
 		return
@@ -179,6 +185,7 @@ func (b *entry) requested(c *codedPart) (leaves bitset, missing int) {
 // planned leaves turn out not to be enough, and sends at most one request per block. Most neighbours have these
 // leaves, since their pools have the transactions. If many leaves are missing, requestEarly does nothing and returns
 // false: the producer will send more parity, and can do so sooner if it need not serve requests.
+// Without the early request, the p99 of testnet/bench/rules/unlucky-pools.toml is 57 % higher.
 func (q *requester) requestEarly(now time.Time, b *entry, c *codedPart, leaves []int) bool {
 	calledBefore := b.retry.askedOnce
 	b.retry.askedOnce = true
@@ -207,7 +214,7 @@ func (q *requester) reportMissing(now time.Time, b *entry, c *codedPart) {
 
 // scheduleReport sets when the next report to the producer is due. Reports are due at regular intervals. One
 // additional report is due as soon as the planned leaves turn out not to be enough. Without it, the p99 of
-// testnet/bench/withheld-shards.toml is 14 % higher, and 30 % if noteLatency is missing too.
+// testnet/bench/rules/withheld-shards.toml is 14 % higher, and 30 % if noteLatency is missing too.
 func (q *requester) scheduleReport(now time.Time, b *entry, c *codedPart) {
 	switch {
 	case !b.reports.sentAt.IsZero():

@@ -142,12 +142,11 @@ func TestRelayForWhichMostPeersWaitIsExcluded(t *testing.T) {
 	}
 }
 
-// A slow peer's regular reports outlast the producer's evaluation of a block. An offer for each of them would load its link further.
-// But the other neighbours of a peer may all withhold the block.
+// The producer saves its uplink while it spreads a block. But the other neighbours of a peer may all withhold the block.
 func TestProducerLeavesOffersToTheMajorityAtFirst(t *testing.T) {
 	for _, c := range []struct{ complete, reach, blocks, ms, offers int }{
-		{9, 0, 3, 2500, 0}, {5, 0, 3, 2500, 1}, {9, 1, 3, 2500, 1}, {9, 0, 3, 3000, 1},
-		{9, 1, 1, 2500, 0}, {9, 0, 1, 3000, 1}, {5, 0, 1, 3000, 0},
+		{9, 0, 3, 2500, 1}, {5, 0, 3, 2500, 1}, {9, 1, 3, 2500, 1}, {9, 0, 3, 3000, 1},
+		{9, 0, 1, 2500, 0}, {9, 1, 1, 2500, 0}, {9, 0, 1, 3000, 1}, {5, 0, 1, 3000, 0},
 	} {
 		s, d := open(producer, 10), described(t, 1, 100_000)
 		s.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})

@@ -86,7 +86,7 @@ func (q *queue) update(now time.Time, e *Engine, best uint64) {
 }
 
 // endOfWait returns when the wait ends if there is no further poll. Only new blocks cause polls, and a short standstill, such as a change of
-// the leader, must not release a queue that moves.
+// the leader, must not release a queue that moves. That would double the refusals of testnet/bench/rules/queue-and-new-leader.toml.
 func (q *queue) endOfWait() time.Time {
 	if q.hasMoved && q.last.at.Before(q.patience) {
 		return q.last.at.Add(gapTimeout)

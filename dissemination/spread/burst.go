@@ -58,6 +58,7 @@ func (b *burst) estimate(rate float64, sample burstSample) float64 {
 // slope returns how many seconds a batch waits for each byte ahead of it. This is the median slope of all pairs of samples (Theil–Sen
 // estimator), which is robust against lost and late batches. The result is zero if a fifth of the slopes is not positive: then the uplink
 // serves its connections in turn, or the waits depend mostly on the unknown distances of the relays.
+// Without the slope, the p99 of testnet/bench/rules/narrow-uplink.toml is 60 % higher.
 func (b *burst) slope() float64 {
 	const minPairs = 12
 	var slopes []float64
@@ -76,6 +77,7 @@ func (b *burst) slope() float64 {
 
 // delivery measures the rate at which the relays acknowledge the batches of a block. An uplink that serves its
 // connections in turn gives a burst no slope. But while packets queue there, this is its rate.
+// Without it, the scenario narrow has a p99 that is 18 % higher, and exceeds its bound on the copies.
 type delivery struct {
 	firstAckAt time.Time
 	bytes      int // acknowledged since then

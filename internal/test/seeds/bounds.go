@@ -6,7 +6,7 @@ import (
 	"grapevine/testnet/outcome"
 )
 
-// Figure is a figure of a run with transactions.
+// Figure is a figure of a run. All but those of blocks need a run with transactions.
 type Figure struct {
 	name string
 	of   func(outcome.Row) outcome.Figure
@@ -14,6 +14,8 @@ type Figure struct {
 
 // The figures that tests bound beside a scenario's checks. Times are in milliseconds.
 var (
+	BlockP50       = Figure{"the p50 of the blocks", func(r outcome.Row) outcome.Figure { return r.P50 }}
+	BlockP99       = Figure{"the p99 of the blocks", func(r outcome.Row) outcome.Figure { return r.P99 }}
 	OwnP50         = Figure{"the own p50", func(r outcome.Row) outcome.Figure { return r.Txs.OwnP50 }}
 	AllP50         = Figure{"the p50 at all peers", func(r outcome.Row) outcome.Figure { return r.Txs.AllP50 }}
 	AllP99         = Figure{"the p99 at all peers", func(r outcome.Row) outcome.Figure { return r.Txs.AllP99 }}

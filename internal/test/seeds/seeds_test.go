@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"regexp"
-	"slices"
 	"testing"
 	"time"
 
@@ -86,7 +85,10 @@ func TestCostlyScenarioGetsAllSeedsAfterAMissAndInCampaigns(t *testing.T) {
 
 func TestNoScenarioChoosesItsSeed(t *testing.T) {
 	const testnet = "../../../testnet/"
-	paths := slices.Concat(testkit.Must(dirglob.Match(testnet+"scenarios", "*.toml")), testkit.Must(dirglob.Match(testnet+"bench/load", "*.toml")))
+	var paths []string
+	for _, dir := range []string{"scenarios", "bench/load", "bench/rules"} {
+		paths = append(paths, testkit.Must(dirglob.Match(testnet+dir, "*.toml"))...)
+	}
 	if len(paths) == 0 {
 		t.Fatal("found no scenario")
 	}

@@ -1,0 +1,52 @@
+package events
+
+import (
+	"testing"
+
+	"grapevine/internal/test/seeds"
+	"grapevine/testnet/scenario"
+)
+
+// ruleBounds has the bounds of each file in testnet/bench/rules. They lie between the figures with the file's rule and without it.
+var ruleBounds = map[string][]seeds.Bound{
+	"awaited-slices":       {seeds.AllP50.AtMost(260, 600)},
+	"dropped-shards":       {seeds.BlockP99.AtMost(3100, 6200)},
+	"empty-pools":          {seeds.BlockP99.AtMost(420, 600)},
+	"far-relays":           {seeds.BlockP99.AtMost(300, 500)},
+	"few-hubs":             {seeds.AllP50.AtMost(4500, 7000)},
+	"first-requests":       {seeds.AllP99.AtMost(490, 600)},
+	"idle-neighbours":      {seeds.BlockP50.AtMost(102, 130)},
+	"large-missed-blocks":  {seeds.BlockP99.AtMost(3200, 4000)},
+	"last-ranges":          {seeds.AllP50.AtMost(300, 900)},
+	"lasting-overload":     {seeds.AllP50.AtMost(1300, 2000)},
+	"late-relay":           {seeds.BlockP50.AtMost(66, 160)},
+	"light-outage":         {seeds.Refused.AtMost(5, 20)},
+	"long-queue":           {seeds.BlockP99.AtMost(4500, 6000)},
+	"long-trips":           {seeds.AllP50.AtMost(1200, 1500)},
+	"lossy-links":          {seeds.BlockP50.AtMost(510, 700)},
+	"lossy-relays":         {seeds.BlockP50.AtMost(95, 140)},
+	"many-slow-members":    {seeds.Refused.AtMost(45, 90)},
+	"narrow-producer":      {seeds.BlockP99.AtMost(900, 1800)},
+	"narrow-uplink":        {seeds.BlockP99.AtMost(6500, 8000)},
+	"queue-and-new-leader": {seeds.Refused.AtMost(45, 100)},
+	"slowed-members":       {seeds.AllP50.AtMost(17000, 22000)},
+	"uneven-blocks":        {seeds.BlockP99.AtMost(2900, 3500)},
+	"unheard-orderers":     {seeds.AllP50.AtMost(1000, 1500)},
+	"unlucky-pools":        {seeds.BlockP99.AtMost(250, 350)},
+	"unreached-orderer":    {seeds.AllP50.AtMost(1300, 1800)},
+	"withheld-shards":      {seeds.BlockP99.AtMost(1180, 2360)},
+}
+
+// Each scenario needs one rule for speed, whose comment names it.
+func TestLargeRulesForSpeedKeepTheirGains(t *testing.T) {
+	for _, s := range seeds.Files(t, "../bench/rules", scenario.Events) {
+		t.Run(s.Name, func(t *testing.T) {
+			t.Parallel()
+			bounds := ruleBounds[s.Name]
+			if len(bounds) == 0 {
+				t.Fatal("ruleBounds has no bound for this file")
+			}
+			seeds.Check(t, Run, s, bounds...)
+		})
+	}
+}

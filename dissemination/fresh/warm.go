@@ -91,7 +91,8 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	if !e.fullMesh() {
 		return d.Coded()
 	}
-	trip, minAge := e.Network(now).RoundTrip/2, pushedAge(len(proposed))
+	network := e.Network(now)
+	trip, minAge := network.RoundTrip/2, pushedAge(len(proposed))
 	pooled, unknownBytes := 0, 0
 	for i := range proposed {
 		t := &proposed[i]
@@ -99,7 +100,11 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 		// one false claim must not cost a slow leader its round either.
 		copies := t.Size * len(e.peers)
 		isTooLarge := copies > maxRiskedBytes || (e.orderers.NeedSeal && copies > maxListedBytes)
-		t.isDoubted = !t.Sliced && (isTooLarge || (d.Coded() && e.doubtsPools(d)))
+
+		// Peers might wait in vain for a transaction that has not come the usual way. That would raise the median latency of
+		// testnet/bench/rules/slowed-gateway.toml by half.
+		isStray := network.Sliced && !t.Pushed
+		t.isDoubted = !t.Sliced && (isTooLarge || isStray || (d.Coded() && e.doubtsPools(d)))
 
 		hasArrived := t.Sliced || (t.Pushed && now.Add(trip).Sub(t.Arrived) >= minAge)
 		t.isPooled = hasArrived && !t.Routed && !t.isDoubted

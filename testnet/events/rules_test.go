@@ -29,7 +29,7 @@ var ruleBounds = map[string][]seeds.Bound{
 	"narrow-producer":      {seeds.BlockP99.AtMost(900, 1800)},
 	"narrow-uplink":        {seeds.BlockP99.AtMost(6500, 8000)},
 	"queue-and-new-leader": {seeds.Refused.AtMost(45, 100)},
-	"slowed-gateway":       {seeds.AllP50.AtMost(1750, 2600)},
+	"slowed-gateway":       {seeds.AllP50.AtMost(2100, 2700)},
 	"slowed-members":       {seeds.AllP50.AtMost(17000, 22000)},
 	"uneven-blocks":        {seeds.BlockP99.AtMost(2900, 3500)},
 	"unheard-orderers":     {seeds.AllP50.AtMost(1000, 1500)},

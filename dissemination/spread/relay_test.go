@@ -85,11 +85,6 @@ func TestShardsOfSlowRelaysAreReplaced(t *testing.T) {
 // If the links are full, additional parity would only make the queues longer. As soon as this is known, no more
 // parity is sent, neither for this block nor for the next one.
 func TestFullLinksGetNoMoreParity(t *testing.T) {
-	var lost []message.Run // some of each relay's leaves, so that none seems to withhold its share
-	for i := range 10 {
-		lost = append(lost, message.Run{First: 98 * i, Count: 10})
-	}
-
 	for _, test := range []struct {
 		full      bool
 		lacking   int // time in milliseconds at which reports of missing shards begin
@@ -119,7 +114,7 @@ func TestFullLinksGetNoMoreParity(t *testing.T) {
 			}
 			if ms >= test.lacking && ms%100 == 0 {
 				for _, p := range names(10) {
-					s.OnMissingShards(at(ms), p, missingReportOf(d, 100*d.BodyCode.Leaf, lost...))
+					s.OnMissingShards(at(ms), p, missingReportOf(d, 100*d.BodyCode.Leaf, message.Run{First: 0, Count: 100}))
 				}
 			}
 		}

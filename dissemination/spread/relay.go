@@ -72,7 +72,7 @@ func (r *relayState) nextLane() {
 // hasRoom reports whether the connection to a relay would send a batch soon. Otherwise the batch would wait in the
 // connection's queue, and another relay may be faster. Two congestion windows in flight keep the connection busy until
 // the next acknowledgement.
-// Without this limit, the median latency of testnet/bench/rules/lossy-relays.toml nearly doubles.
+// Without this limit, the median latency of testnet/bench/rules/lossy-relays.toml is 46 % higher.
 func (r *relayState) hasRoom(batch *shardBatch) bool {
 	switch {
 	case batch.group.striped || batch.group.probed != "": // there is no other relay

@@ -72,7 +72,7 @@ func (b *entry) silence() time.Duration {
 
 // estimatedRest estimates when the missing planned leaves will have arrived, at the average rate so far. The estimate
 // prevents requests over slow links, which requests would make even slower. Without it, the overloaded origin of
-// testnet/bench/rules/few-hubs.toml refuses fewer transactions, but they take three times as long.
+// testnet/bench/rules/few-hubs.toml refuses fewer transactions, but they take 2.5 times as long.
 func (b *entry) estimatedRest() time.Duration {
 	received := b.body.received.count()
 	if received == 0 {

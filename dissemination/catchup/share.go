@@ -7,7 +7,7 @@ import "time"
 
 // SetAwaited sets the function that reports whether the block at a height waits for transactions that are on their way.
 // Such a block is not requested, so the wait must be bounded.
-// If it were, half of the runs of testnet/bench/rules/awaited-slices.toml would have over twice the median latency.
+// Without this function, half of the runs of testnet/bench/rules/awaited-slices.toml have over twice the median latency.
 func (e *Engine) SetAwaited(isAwaited func(now time.Time, height uint64) bool) {
 	e.isAwaited = isAwaited
 }

@@ -45,7 +45,7 @@ func TestOnlyAnOrderersNeighbourRelaysItsPartialSeal(t *testing.T) {
 	}
 }
 
-func TestAssembledSealReachesPeersThatAssembleNone(t *testing.T) {
+func TestAssembledSealIsRelayedLikeAnyOther(t *testing.T) {
 	const want = 9
 	for _, partial := range []int{2, 3} {
 		e, m := withUnsealedBlock(1000)

@@ -131,7 +131,9 @@ func (q *requester) requestMissing(now time.Time, b *entry) {
 	if c.complete || c.rebuilding || q.awaitPool(now, b) {
 		return
 	}
-	if q.catchUpBrings != nil && q.catchUpBrings(b.block.Height) {
+
+	comesByCatchUp := q.catchUpBrings != nil && q.catchUpBrings(b.block.Height)
+	if comesByCatchUp {
 		b.retry.checkAt = now.Add(pollInterval)
 		b.rescue.postpone(b.retry.checkAt)
 		return

@@ -20,8 +20,8 @@ const (
 	maxListedBytes = 256 << 10
 	// maxRiskedBytes is what the peers may request together if a claim is false, and no pool has the transactions: a quarter of a second.
 	maxRiskedBytes = tuning.UplinkRate / 4
-	// The producer stops relying on the mempools if an orderer lacks transactions twice within waryBlocks blocks. If it stopped
-	// at the first time, the scenario txs-bft-loss would exceed its bounds.
+	// The producer stops relying on the mempools if an orderer lacks transactions twice within waryBlocks blocks. A single
+	// miss may be a lost packet. If the producer reacted to it, the scenario txs-bft-loss would exceed its latency or bandwidth bound.
 	waryBlocks = 8
 )
 
@@ -101,8 +101,8 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 		copies := t.Size * len(e.peers)
 		isTooLarge := copies > maxRiskedBytes || (e.orderers.NeedSeal && copies > maxListedBytes)
 
-		// Peers might wait in vain for a transaction that has not come the usual way. That would raise the median latency of
-		// testnet/bench/rules/slowed-gateway.toml by half.
+		// A transaction that was neither broadcast nor relayed as slices may be missing from other mempools, so it travels with the block.
+		// Otherwise peers wait for it in vain, and the median latency of testnet/bench/rules/slowed-gateway.toml is 50 % higher.
 		isStray := network.Sliced && !t.Pushed
 		t.isDoubted = !t.Sliced && (isTooLarge || isStray || (d.Coded() && e.doubtsPools(d)))
 

@@ -58,7 +58,7 @@ func (b *burst) estimate(rate float64, sample burstSample) float64 {
 // slope returns how many seconds a batch waits for each byte ahead of it. This is the median slope of all pairs of samples (Theil–Sen
 // estimator), which is robust against lost and late batches. The result is zero if a fifth of the slopes is not positive: then the uplink
 // serves its connections in turn, or the waits depend mostly on the unknown distances of the relays.
-// Without the slope, the p99 of testnet/bench/rules/narrow-uplink.toml is 39 % higher.
+// Without this estimate of the bandwidth, the p99 latency of testnet/bench/rules/narrow-uplink.toml is 39 % higher.
 func (b *burst) slope() float64 {
 	const minPairs = 12
 	var slopes []float64

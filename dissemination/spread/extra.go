@@ -245,7 +245,8 @@ func (source *sourceBlock) withheld(progress *partProgress) (n int) {
 
 // patience returns how long after the acknowledgement a leaf may still reach peers. The result is the median delay of
 // the leaves that have reached most peers, plus a margin, and at most limit. If few leaves have reached most peers,
-// the result is limit. If it always returned limit, blocks of 2 MiB take 45 % longer if two of 8 peers have narrow uplinks.
+// the result is limit.
+// With a fixed time-out instead, a block of 2 MiB takes 45 % longer among 8 peers of which two have narrow uplinks.
 func (progress *partProgress) patience(limit time.Duration) time.Duration {
 	var delays []time.Duration
 	for i := range progress.leaves {

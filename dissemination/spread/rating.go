@@ -12,7 +12,8 @@ const (
 	// minReports is the minimum share of neighbours that must have completed a block before rateRelays rates relays.
 	minReports = 0.5
 	// slowShare is the share of late shards above which a relay counts as slow. If there is enough parity, about a
-	// tenth of a good relay's shards are late. Without this rule, the median latency of testnet/bench/rules/late-relay.toml is 32 % higher.
+	// tenth of a good relay's shards are late.
+	// If relays with more late shards stayed in use, the median latency of testnet/bench/rules/late-relay.toml would be 32 % higher.
 	slowShare = 0.5
 	// maxLateShare is the share of late shards of all relays above which rateRelays does not rate relays. Many shards
 	// of a warm block are late although no relay is slow: the producer sends parity for the few peers that lack most

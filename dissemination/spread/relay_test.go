@@ -178,3 +178,12 @@ func TestRelayReconnectsWithinABlock(t *testing.T) {
 		}
 	}
 }
+
+// A relay with a lossy connection gets fewer groups than the others, which is possible only if each has several.
+func TestRelaysGetSeveralGroupsOfALargeBlock(t *testing.T) {
+	const relays = 7
+	g := described(t, 1, 500_000).BodyCode
+	if _, groups := relayGrouping(g, 0, g.DataLeaves(), relays); groups < 2*relays {
+		t.Errorf("%d relays share %d groups, want at least two each", relays, groups)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"grapevine/internal/test/seeds"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/scenario"
 )
 
@@ -50,4 +51,9 @@ func TestLargeRulesForSpeedKeepTheirGains(t *testing.T) {
 			seeds.Check(t, Run, s, bounds...)
 		})
 	}
+}
+
+// The bound lies between the p99 with the longer wait for slices, 1.0 s, and the p99 without it, 1.2 s.
+func TestLargeBlocksWaitLongerForSlicesBehindFirewalls(t *testing.T) {
+	seeds.Check(t, Run, testkit.Must(scenario.Find("consortium")), seeds.AllP99.AtMost(1070, 1500))
 }

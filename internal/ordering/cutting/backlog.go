@@ -20,7 +20,7 @@ const (
 
 const (
 	// maxSoloHold is how long after its last block a single orderer waits for peers at most.
-	// With MaxDelay in its place, the median latency of testnet/bench/rules/slowed-members.toml doubles.
+	// If it waited only for MaxDelay, the median latency of testnet/bench/rules/slowed-members.toml would double.
 	maxSoloHold = time.Second
 	// minPollInterval is more than the 20 ms for which peers of d6b3c6d ignore a second poll.
 	minPollInterval = 25 * time.Millisecond

@@ -6,7 +6,7 @@ import (
 	"grapevine/testnet/outcome"
 )
 
-// Figure is a figure of a run. All but those of blocks need a run with transactions.
+// Figure is a metric of a simulated run. BlockP50 and BlockP99 apply to any run; the others need a load of transactions.
 type Figure struct {
 	name string
 	of   func(outcome.Row) outcome.Figure

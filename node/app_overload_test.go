@@ -24,7 +24,7 @@ import (
 // contractApp follows ABCI's rules. As in the Cosmos SDK, a check does not run the transaction's messages, and is far cheaper than its execution.
 type contractApp struct {
 	testapp.App
-	perTx             time.Duration
+	perTx, perBlock   time.Duration
 	executed, largest atomic.Int64
 	begun             atomic.Pointer[time.Time] // of the running block; nil: there is none
 }
@@ -45,7 +45,7 @@ func (a *contractApp) Execute(ctx context.Context, b app.Block) (app.Outcome, er
 	a.begun.Store(new(time.Now()))
 	defer a.begun.Store(nil)
 	select {
-	case <-time.After(10*time.Millisecond + time.Duration(len(b.Txs))*a.perTx):
+	case <-time.After(cmp.Or(a.perBlock, 10*time.Millisecond) + time.Duration(len(b.Txs))*a.perTx):
 	case <-ctx.Done():
 		return app.Outcome{}, ctx.Err()
 	}
@@ -58,7 +58,8 @@ func (a *contractApp) Execute(ctx context.Context, b app.Block) (app.Outcome, er
 func (a *contractApp) progress() int64 {
 	txs := a.executed.Load()
 	if begun := a.begun.Load(); begun != nil {
-		txs += int64(time.Since(*begun) / a.perTx)
+		spentOnTxs := max(time.Since(*begun)-a.perBlock, 0)
+		txs += int64(spentOnTxs / a.perTx)
 	}
 	return txs
 }
@@ -69,6 +70,7 @@ const contractCost = 25 * time.Millisecond // 40 transactions a second
 type overload struct {
 	orderers     int
 	costs        []time.Duration // of a transaction, by peer; 0: it has no application
+	blockCost    time.Duration   // of a block, besides its transactions; 0: 10 ms
 	entries      []int           // the peers that get a request at each interval
 	count        int             // of the transactions in a request
 	interval     time.Duration
@@ -90,6 +92,7 @@ func (o overload) start(t *testing.T) (*testNetwork, []contractApp) {
 	configure := func(i int, c *node.Config) {
 		c.Cutter.Timeout = cmp.Or(o.blockTimeout, c.Cutter.Timeout)
 		apps[i].perTx = o.costs[i]
+		apps[i].perBlock = o.blockCost
 		if o.costs[i] > 0 {
 			c.App = &apps[i]
 		}
@@ -258,6 +261,24 @@ func TestLargeOverloadOfHalfTheOrderersRefusesNothing(t *testing.T) {
 	if r := o.run(t); r.refused.Load() > 0 || r.notReady[0] == 0 {
 		t.Errorf("%d transactions were refused, and the peers were not ready for %v seconds", r.refused.Load(), r.notReady)
 	}
+}
+
+// The application could execute far more transactions, but not a block for each request.
+func TestLargeCostlyCommitsGetFewerBlocks(t *testing.T) {
+	o := overload{
+		orderers:  4,
+		costs:     slices.Repeat([]time.Duration{time.Millisecond}, 4),
+		blockCost: 200 * time.Millisecond,
+		entries:   []int{1},
+		count:     2,
+		interval:  50 * time.Millisecond,
+		seconds:   20,
+	}
+	r := o.run(t)
+
+	const offered = 800
+	testkit.AtMost(t, "refused transactions", r.refused.Load(), 0)
+	testkit.AtLeast(t, "executed transactions", r.executed, offered*9/10)
 }
 
 // The only orderer has reported an overload, which must not close the other peers' intake for ever.

@@ -8,7 +8,7 @@ import (
 	"grapevine/testnet/scenario"
 )
 
-// ruleBounds has the bounds of each file in testnet/bench/rules. They lie between the figures with the file's rule and without it.
+// ruleBounds has the bounds of the simulated files in testnet/bench/rules. They lie between the figures with the file's rule and without it.
 var ruleBounds = map[string][]seeds.Bound{
 	"awaited-slices":       {seeds.AllP50.AtMost(260, 600)},
 	"dropped-shards":       {seeds.BlockP99.AtMost(3100, 6200)},

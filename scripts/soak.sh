@@ -178,7 +178,7 @@ Examples:
   scripts/soak.sh -n 5 --rate 100 --restores 50
   scripts/soak.sh -n 5 --rate 100 --upgrade 126364ca --rollback
   scripts/soak.sh -n 7 --rate 100 --upgrade 126364ca -- --orderers 4
-  scripts/soak.sh -n 7 --rate 100 --upgrade 22b5d6b7 --leader first -- --orderers 4
+  scripts/soak.sh -n 7 --rate 100 --upgrade 126364ca --leader first -- --orderers 4
   scripts/soak.sh --byzantine 10 --kinds killed,paused
   scripts/soak.sh --simulate 10000
 HELP

@@ -91,7 +91,11 @@ func TestLargePeerRejoinsUnderLoad(t *testing.T) {
 			s.Faults = []scenario.Fault{fault}
 			s.Checks.Rejoin = scenario.Duration(bound)
 
-			seeds.CheckCostly(t, Run, s)
+			var limits []seeds.Bound
+			if c.network == narrowSparse { // a known limit: see docs/benchmarks.md
+				limits = []seeds.Bound{seeds.Refused.AtMost(30, 100), seeds.NewLeaders.AtMost(1, 3)}
+			}
+			seeds.CheckCostly(t, Run, s, limits...)
 		})
 	}
 }

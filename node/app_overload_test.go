@@ -263,7 +263,7 @@ func TestLargeOverloadOfHalfTheOrderersRefusesNothing(t *testing.T) {
 	}
 }
 
-// The application could execute far more transactions, but not a block for each request.
+// Transactions are cheap, but the application needs 200 ms to commit a block. It keeps up only if the leader cuts fewer, larger blocks.
 func TestLargeCostlyCommitsGetFewerBlocks(t *testing.T) {
 	o := overload{
 		orderers:  4,

@@ -8,7 +8,8 @@ import (
 	"grapevine/testnet/scenario"
 )
 
-// ruleBounds has the bounds of the simulated files in testnet/bench/rules. They lie between the figures with the file's rule and without it.
+// ruleBounds has the bounds for each scenario in testnet/bench/rules that runs in the event simulator. Each bound lies between the
+// results with and without the rule that the scenario needs.
 var ruleBounds = map[string][]seeds.Bound{
 	"awaited-slices":       {seeds.AllP50.AtMost(260, 600)},
 	"dropped-shards":       {seeds.BlockP99.AtMost(3100, 6200)},

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// idleFactor is the least interval as a multiple of what a large block has cost the orderer. Peers need about as long, and the rest of
-	// their time for the transactions' gossip. Without this interval, testnet/bench/rules/busy-processors.toml has over twice as many
-	// blocks, and its peers download 29 % more.
+	// idleFactor is the minimum block interval, as a multiple of the time that the orderer needs to process a large block. Other peers
+	// need about as long for the block, and the rest of the interval to gossip transactions. Without this minimum, the leader in
+	// testnet/bench/rules/busy-processors.toml cuts over twice as many blocks, and peers download 29 % more bytes.
 	idleFactor = 4
 	// sealTrips is the number of round trips from a proposal to its seal, for a block that is relayed.
 	sealTrips = 3

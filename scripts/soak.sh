@@ -176,9 +176,9 @@ Examples:
   scripts/soak.sh -n 7 --rate 200 --duration 2m --kill
   scripts/soak.sh -n 5 --kill --peer 0 -- --mode pull
   scripts/soak.sh -n 5 --rate 100 --restores 50
-  scripts/soak.sh -n 5 --rate 100 --upgrade 126364ca --rollback
-  scripts/soak.sh -n 7 --rate 100 --upgrade 126364ca -- --orderers 4
-  scripts/soak.sh -n 7 --rate 100 --upgrade 126364ca --leader first -- --orderers 4
+  scripts/soak.sh -n 5 --rate 100 --upgrade a1974906 --rollback
+  scripts/soak.sh -n 7 --rate 100 --upgrade a1974906 -- --orderers 4
+  scripts/soak.sh -n 7 --rate 100 --upgrade a1974906 --leader first -- --orderers 4
   scripts/soak.sh --byzantine 10 --kinds killed,paused
   scripts/soak.sh --simulate 10000
 HELP

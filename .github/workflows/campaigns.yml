@@ -49,7 +49,7 @@ jobs:
           - --worlds
           - -n 7 --rate 200 --duration 2m --kill
           - -n 5 --rate 100 --restores 50
-          - -n 7 --rate 100 --upgrade 126364ca -- --orderers 4
+          - -n 7 --rate 100 --upgrade a1974906 -- --orderers 4
     steps:
       - uses: actions/checkout@v4
         with:

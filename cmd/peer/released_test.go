@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -76,6 +77,7 @@ func released(t *testing.T, name string) []string {
 	if err != nil || len(paths) < 2 {
 		t.Fatalf("of %s there are %q, %v: want one of each release", name, paths, err)
 	}
+	slices.SortStableFunc(paths, func(a, b string) int { return len(a) - len(b) }) // the tenth comes after the ninth
 	return paths
 }
 
@@ -98,7 +100,7 @@ func TestReleasedSettings(t *testing.T) {
 // headers of version 1. Each has three blocks, with 1, 30 and 1 transactions, and one transaction in its pool.
 func TestReleasedHomes(t *testing.T) {
 	testkit.Slow(t)
-	headers := []int{1, 2, 3, 3, 3, 3, 3, 3}
+	headers := []int{1, 2, 3, 3, 3, 3, 3, 3, 3}
 	for i, archive := range released(t, "home.tar.gz") {
 		home := t.TempDir()
 		unpack(t, archive, home)

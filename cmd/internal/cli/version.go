@@ -12,7 +12,7 @@ import (
 )
 
 // Version is the software's version, as in --version.
-const Version = "0.9.0"
+const Version = "1.0.0"
 
 // version is the output of the version command.
 type version struct {
@@ -60,7 +60,7 @@ func (v *version) read(settings []debug.BuildSetting) {
 }
 
 // Software returns the name and version that a peer reports to other peers. In
-// grapevine/0.9.0+bc0ae02.20261221.changed the version is followed by the source's revision, by the revision's date,
+// grapevine/1.0.0+bc0ae02.20261221.changed the version is followed by the source's revision, by the revision's date,
 // and by ".changed" if the source had uncommitted changes. A build without this information has only the version.
 func Software() string { return versionOf("").software() }
 

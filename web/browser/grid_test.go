@@ -67,6 +67,25 @@ func TestGridAgreesWithTheReport(t *testing.T) {
 	}
 }
 
+// TestPageOpenedDuringACutShowsTheHole opens the page only after the cut, so the absent peer has never reported to it.
+func TestPageOpenedDuringACutShowsTheHole(t *testing.T) {
+	if os.Getenv("GRAPEVINE_BROWSER") == "" {
+		t.Skip("scripts/test.sh browser runs it")
+	}
+	n := prepareTestnet(t)
+	n.do(t, "up", "-n", strconv.Itoa(gridPeers), "--latency", "2ms", "--block-max-txs", "1", "--timeout", patience.String())
+	n.Network = testkit.Must(local.Open(n.dir))
+	n.do(t, "cut", "3")
+	n.commit(t, 10)
+	p := openPage(t)
+
+	p.visit(t, "http://"+n.Peers[0].API+"/")
+	p.awaitText(t, "#figures", "1 unreachable")
+	p.awaitText(t, "#grid-legend", "missing 10")
+	p.awaitText(t, "#block-caption", "Missing at peer")
+	p.wantNoTrouble(t)
+}
+
 func (n testnet) command(t *testing.T, args ...string) *exec.Cmd {
 	return exec.CommandContext(t.Context(), n.binary, slices.Concat([]string{"testnet"}, args, []string{"--dir", n.dir})...)
 }

@@ -21,11 +21,12 @@ testnet, such as a kill or a cut.
 
 The flags --height, --since, --until and --events select lines, and a line must pass all that
 are given. A time is a duration before now, such as 2m, a time of day,
-such as 19:45:21, or has the form 2027-01-31T19:45:21Z.
+such as 19:45:21, or has the form 2027-01-31T19:45:21Z. --height adds the pulls that brought
+the blocks. --events omits the joins of the first peers, and repeats of "cannot connect".
 
-The command shortens IDs, and shows names for peer IDs. Except in warnings and errors, it
-omits fields that are zero, false or empty. The complete lines are JSON, in
-DIR/peer-0/peer.log and so on.`,
+The command shortens IDs, and shows names for peer IDs. It omits fields that repeat
+others and, except in warnings and errors, those that are zero, false or empty. The complete
+lines are JSON, in DIR/peer-0/peer.log and so on.`,
 		Example: `  peer testnet logs
   peer testnet logs leader --tail 10 --follow
   peer testnet logs --height 10

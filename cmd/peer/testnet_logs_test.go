@@ -24,7 +24,7 @@ func TestLogsAreShownAndFollowed(t *testing.T) {
 	clitest.Eventually(t, func() bool { return followed.String() != "" }, "no old lines")
 
 	n.submitTo(t, 1, "hello")
-	accepted := regexp.MustCompile(`peer 1 +INFO block accepted  height=1 .* from=peer-0 .* latency=\S+s\s`)
+	accepted := regexp.MustCompile(`peer 1 +INFO block accepted  height=1 .* from=peer-0 .*latency=\S+s\s`)
 	clitest.Eventually(t, func() bool { return accepted.MatchString(followed.String()) }, "no block in %s", followed)
 	testkit.NoError(t, follow.Process.Signal(os.Interrupt))
 	testkit.NoError(t, follow.Wait())

@@ -64,3 +64,44 @@ func parseDurationTerm(number, unit string) (d time.Duration, ok bool) {
 	d, err := time.ParseDuration(number + unit)
 	return d * factor, err == nil && d <= math.MaxInt64/factor
 }
+
+// FormatDuration returns a measured time for people: 0.8 ms, 41 ms, 4.6 s or 3 min 20 s. The web page writes the same, in format.js.
+func FormatDuration(d time.Duration) string {
+	return FormatMillis(float64(d) / float64(time.Millisecond))
+}
+
+// FormatMillis is FormatDuration for a number of milliseconds.
+func FormatMillis(ms float64) string {
+	switch {
+	case ms < 0:
+		return "−" + FormatMillis(-ms)
+	case ms < 9.95:
+		return fmt.Sprintf("%.1f ms", math.Round(ms*10)/10)
+	case ms < 999.5:
+		return fmt.Sprintf("%.0f ms", math.Round(ms))
+	case ms < 9950:
+		return fmt.Sprintf("%.1f s", math.Round(ms/100)/10)
+	}
+	return formatSeconds(int64(math.Round(ms / 1000)))
+}
+
+// formatSeconds returns a time in its two largest units.
+func formatSeconds(seconds int64) string {
+	units := []struct {
+		name    string
+		seconds int64
+	}{{"d", 86400}, {"h", 3600}, {"min", 60}, {"s", 1}}
+
+	for i, unit := range units[:len(units)-1] {
+		if seconds < unit.seconds {
+			continue
+		}
+		text := fmt.Sprint(seconds/unit.seconds, " ", unit.name)
+		smaller := units[i+1]
+		if rest := seconds % unit.seconds / smaller.seconds; rest > 0 {
+			text += fmt.Sprint(" ", rest, " ", smaller.name)
+		}
+		return text
+	}
+	return fmt.Sprint(seconds, " s")
+}

@@ -35,6 +35,9 @@ const (
 	MembersChanged = "more members have changed" // counts the changes that have no lines of their own
 )
 
+// NeighbourUp says that there is a connection to the peer whose ID is in the attribute "peer".
+const NeighbourUp = "neighbour up"
+
 // The lines about the leader, whose ID is in the attribute "leader".
 const (
 	LeaderKnown    = "the orderers have a leader"

@@ -14,9 +14,9 @@ import (
 
 // Filter selects lines. A line must pass all fields that are set, so the zero value selects all.
 type Filter struct {
-	Heights      Heights // lines with the attribute "height" in this range
+	Heights      Heights // lines with the attribute "height" in this range, and the pulls that they answer
 	Since, Until Moment  // Until is excluded
-	Events       bool    // lines for which isEvent is true
+	Events       bool    // lines for which isEvent and selection.isNews are true
 }
 
 // Check returns an error if no line can pass the filter.
@@ -28,12 +28,16 @@ func (f Filter) Check() error {
 }
 
 func (f Filter) passes(e *entry) bool {
-	isEarly := e.Time.Before(f.Since.Time)
-	isLate := !f.Until.IsZero() && !e.Time.Before(f.Until.Time)
-	if isEarly || isLate || f.Events && !e.isEvent() {
+	if !f.passesInTime(e) || f.Events && !e.isEvent() {
 		return false
 	}
 	return f.Heights == Heights{} || f.Heights.has(e.height())
+}
+
+func (f Filter) passesInTime(e *entry) bool {
+	isEarly := e.Time.Before(f.Since.Time)
+	isLate := !f.Until.IsZero() && !e.Time.Before(f.Until.Time)
+	return !isEarly && !isLate
 }
 
 // eventMessages are the messages below the level WARN that tell of a change in the network.

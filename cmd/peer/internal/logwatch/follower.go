@@ -22,6 +22,9 @@ type logFollower struct {
 	last   time.Time   // of the last line that had a time
 	known  fs.FileInfo // the file to which offset refers; nil: not opened yet
 
+	selection selection // of the lines before offset
+	answer    *entry    // a line that was read, and waits behind its pull
+
 	file   *os.File // nil: there is nothing to read
 	reader bufio.Reader
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"grapevine/dissemination/arrival"
 )
 
 // ANSI codes for text attributes.
@@ -54,15 +56,16 @@ var zeros = []string{"0", `""`, "false", "null", "[]", "{}"}
 
 func (e *entry) isSevere() bool { return e.Level == "WARN" || e.Level == "ERROR" }
 
-// message returns the line's message and its attributes, given the peers' numbers by their IDs. It omits names that are shown already, and
-// zeros. Warnings and errors keep their zeros, which may be what is wrong.
-func (e *entry) message(numbers map[string]int) string {
+// attribute is a field of a line, with its value in JSON.
+type attribute struct{ key, value string }
+
+// attributes returns the fields of a line in their order, without those of its head.
+func (e *entry) attributes() (attrs []attribute) {
 	var object json.RawMessage
 	_ = e.Decode(&object) // ParseLine has parsed it
 	d := json.NewDecoder(bytes.NewReader(object))
 	d.Token() // the opening brace
 
-	parts := []string{e.Msg}
 	for d.More() {
 		token, err := d.Token()
 		var value json.RawMessage
@@ -70,19 +73,52 @@ func (e *entry) message(numbers map[string]int) string {
 			break
 		}
 		key, _ := token.(string)
-		isInHead := key == "time" || key == "level" || key == "msg"
-		isZero := slices.Contains(zeros, string(value))
-		if isInHead || isZero && !e.isSevere() {
+		if key != "time" && key != "level" && key != "msg" {
+			attrs = append(attrs, attribute{key, string(value)})
+		}
+	}
+	return attrs
+}
+
+// message returns the line's message and its attributes, given the peers' numbers by their IDs. It omits zeros, and attributes that repeat
+// others. Warnings and errors keep their zeros, which may be what is wrong.
+func (e *entry) message(numbers map[string]int) string {
+	parts := []string{e.Msg}
+	shown := map[string]string{} // the texts by their keys
+	for _, a := range e.attributes() {
+		isZero := slices.Contains(zeros, a.value)
+		if isZero && !e.isSevere() {
 			continue
 		}
 
-		text := e.valueText(key, string(value), numbers)
-		isRepeated := slices.Contains(parts, strings.TrimSuffix(key, "_name")+"="+text)
-		if !isRepeated {
-			parts = append(parts, key+"="+text)
+		text := e.valueText(a.key, a.value, numbers)
+		if !e.repeats(a.key, text, shown) {
+			shown[a.key] = text
+			parts = append(parts, a.key+"="+text)
 		}
 	}
 	return printable(strings.Join(parts, "  "))
+}
+
+// repeats reports whether an attribute adds nothing to those that are shown before it.
+func (e *entry) repeats(key, text string, shown map[string]string) bool {
+	if named, isName := strings.CutSuffix(key, "_name"); isName {
+		isOmitted := e.Fact != nil && named == "producer" && shown[named] == ""
+		return isOmitted || text == shown[named]
+	}
+	if e.Fact == nil {
+		return false
+	}
+
+	switch f := e.Fact; key {
+	case "duplicates":
+		return text == shown["waste"]
+	case "producer":
+		return f.Via == arrival.Own || f.Producer == f.From
+	case "arrived":
+		return text == shown["latency"] || f.Arrived != nil && f.Latency-*f.Arrived < time.Millisecond
+	}
+	return false
 }
 
 // valueText formats the JSON value of an attribute.

@@ -152,3 +152,17 @@ func TestFollowingFindsAnAddedPeer(t *testing.T) {
 		}
 	})
 }
+
+func TestFieldsThatRepeatOthersAreOmitted(t *testing.T) {
+	for attrs, want := range map[string]string{
+		`"via":"push","from":"12D3KooW1","latency":6800000,"waste":1,"duplicates":1,"producer":"12D3KooW1","producer_name":"alice","arrived":6700000`: "via=push  from=peer-1  latency=6.8ms  waste=1",
+
+		`"via":"own","latency":240000000,"producer":"12D3KooW0","arrived":52000000`: "via=own  latency=240ms  arrived=52ms",
+		`"via":"pull","from":"12D3KooW1","duplicates":0.5,"producer":"12D3KooW0"`:   "via=pull  from=peer-1  duplicates=0.5  producer=peer-0",
+	} {
+		line := logLine(1, "INFO", `"block accepted","height":1,"id":"`+strings.Repeat("ab", 32)+`",`+attrs)
+		if _, got, _ := strings.Cut(printed(t, -1, line, ""), "id=abababab  "); got != want+"\n" {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"grapevine/cmd/peer/internal/blocklog"
 	"grapevine/dissemination/arrival"
 	"grapevine/internal/text/actionlog"
+	"grapevine/internal/text/amount"
 	"grapevine/internal/text/logline"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
@@ -110,7 +111,7 @@ func (w *Watcher) printSummary(s blocklog.Summary, exists bool) error {
 	}
 	text := fmt.Sprintf("%s  %s %5d txs", w.cfg.Paint.clock(s.At), w.cfg.Paint(bold, fmt.Sprintf("blocks %d-%d", s.From, s.To)), s.Txs)
 	if s.Max > 0 {
-		text += fmt.Sprintf("  p50 %.1f ms  max %.1f ms", 1000*s.P50.Seconds(), 1000*s.Max.Seconds())
+		text += fmt.Sprintf("  p50 %s  max %s", amount.FormatDuration(s.P50), amount.FormatDuration(s.Max))
 	}
 
 	ways := waysText(s)
@@ -169,7 +170,7 @@ func (w *Watcher) fact(f *report.Fact) string {
 	}
 	delivery := w.cfg.Paint(bold, fmt.Sprintf("%-8s", cmp.Or(f.Via.String(), "unknown")))
 	hasSender := f.Via != arrival.Own && f.Via != arrival.Unknown
-	took := fmt.Sprintf("%.1f ms", float64(f.Latency)/float64(time.Millisecond))
+	took := amount.FormatDuration(f.Latency)
 	if f.Newcomer { // the block's age is no latency
 		took = "newcomer"
 	}
@@ -180,7 +181,7 @@ func (w *Watcher) fact(f *report.Fact) string {
 	}
 	if !w.fits(fullWidth) {
 		if hasSender {
-			delivery += fmt.Sprintf(" from %-2s hop %-2d %10s", strings.TrimPrefix(from, "peer "), f.Hop, took)
+			delivery += fmt.Sprintf(" %-7s hop %-2d %10s", from, f.Hop, took)
 		}
 		return strings.TrimRight(fmt.Sprintf("block %-5d %5d %s  %s", f.Height, f.Txs, txs, delivery), " ")
 	}

@@ -63,10 +63,10 @@ func TestFrequentBlocksAreSummarized(t *testing.T) {
 		return strings.Split(strings.TrimSpace(out.String()), "\n")
 	}
 	want := []string{
-		"00:00:00.981  blocks 11-50   120 txs  p50 30.0 ms  max 50.0 ms  pull 40 (peer 1)",
-		"00:00:01.081  blocks 51-55    15 txs  p50 53.0 ms  max 55.0 ms  pull 5 (peer 1)",
+		"00:00:00.981  blocks 11-50   120 txs  p50 30 ms  max 50 ms  pull 40 (peer 1)",
+		"00:00:01.081  blocks 51-55    15 txs  p50 53 ms  max 55 ms  pull 5 (peer 1)",
 		"00:00:01.090  testnet  >>> heal peer 1",
-		"00:00:01.981  blocks 56-100   135 txs  p50 78.0 ms  max 100.0 ms  pull 45 (peer 1)",
+		"00:00:01.981  blocks 56-100   135 txs  p50 78 ms  max 100 ms  pull 45 (peer 1)",
 	}
 	if got := watch(false); len(got) != 24 || !slices.Equal(got[20:], want) {
 		t.Errorf("it printed\n%s\nwant 20 lines, and then\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

@@ -24,6 +24,7 @@ type entry struct {
 	peer        int
 	raw         []byte // the text of a plain line
 	isPlain     bool   // the line has no known format, as in a stack trace
+	pull        *entry // the line of the pull that this one answers, if that is shown only for its sake
 
 	action *actionlog.Action // unless it is nil, only the time is set beside it
 }
@@ -35,10 +36,11 @@ type merger struct {
 	app    bool  // read the applications' output instead
 	filter Filter
 
-	genesis block.ID
-	numbers map[string]int // by peer ID
-	logs    []*logFollower
-	actions *logFollower // one of logs; nil beside the applications' output, which has no times
+	genesis  block.ID
+	numbers  map[string]int // by peer ID
+	founders int            // the number of peers with which the testnet was made
+	logs     []*logFollower
+	actions  *logFollower // one of logs; nil beside the applications' output, which has no times
 
 	isBeforeTail bool // no line of the logs' tails has been read, so actions are too old to be shown
 }
@@ -47,6 +49,7 @@ type merger struct {
 func (m *merger) use(n *local.Network) {
 	m.genesis = n.GenesisID
 	m.numbers = map[string]int{}
+	m.founders = len(n.Peers) - n.Added
 	m.logs = nil
 	m.addPeers(n)
 
@@ -100,17 +103,18 @@ func (m *merger) seekTailOf(l *logFollower, lines int, isLastRead bool) error {
 		return err
 	}
 	type place struct {
-		offset int64
-		last   time.Time
+		offset    int64
+		last      time.Time
+		selection selection
 	}
 	places := []place{{}} // the start, and the ends of the last lines that have passed
 	for {
-		e, err := m.next(l, isLastRead)
+		e, err := m.nextSelected(l, isLastRead)
 		if e == nil {
-			l.offset, l.last = places[0].offset, places[0].last
+			l.offset, l.last, l.selection = places[0].offset, places[0].last, places[0].selection
 			return err
 		}
-		places = append(places, place{l.offset, l.last})
+		places = append(places, place{l.offset, l.last, l.selection.clone()})
 		places = places[max(0, len(places)-lines-1):]
 	}
 }
@@ -183,14 +187,34 @@ func (m *merger) read(ctx context.Context, isLastRead bool, show func(*entry) er
 	return nil
 }
 
-// next returns the next line of a log that passes the filter, or nil at its end.
+// next returns the next line of a log that is shown, or nil at its end.
 func (m *merger) next(l *logFollower, isLastRead bool) (*entry, error) {
+	if answer := l.answer; answer != nil {
+		l.answer = nil
+		return answer, nil
+	}
+
+	e, err := m.nextSelected(l, isLastRead)
+	if e != nil && e.pull != nil {
+		l.answer = e
+		return e.pull, nil
+	}
+	return e, err
+}
+
+// nextSelected returns the next line of a log that the filter selects, or nil at its end.
+func (m *merger) nextSelected(l *logFollower, isLastRead bool) (*entry, error) {
 	for {
 		e, err := m.parseNext(l, isLastRead)
-		if e == nil || m.filter.passes(e) {
+		if e == nil || l.selection.selects(e, m.filter, m.isFounder) {
 			return e, err
 		}
 	}
+}
+
+func (m *merger) isFounder(id string) bool {
+	number, isKnown := m.numbers[id]
+	return isKnown && number < m.founders
 }
 
 // parseNext returns the next line of a log, or nil at its end.

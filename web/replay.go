@@ -52,6 +52,10 @@ type Peer struct {
 	Joins float64      `json:"joins,omitempty"` // when it became a member, in milliseconds; 0: it was one from the start
 	// Unlogged has the ranges of heights, first and last, of which the recording cannot say whether they have reached the peer.
 	Unlogged [][2]uint64 `json:"unlogged,omitempty"`
+	// Left has those periods of Away in which the peer had shut down cleanly.
+	Left [][2]float64 `json:"left,omitempty"`
+	// Skipped has those ranges of Unlogged that the peer never got, since it began at a later block.
+	Skipped [][2]uint64 `json:"skipped,omitempty"`
 }
 
 // Block is a block of a recorded network.

@@ -73,6 +73,7 @@ func statusTable(w io.Writer, s *apipb.GetStatusResponse) {
 		{"pool", fmt.Sprintf("%d transactions, %s", s.PoolTxs, report.Size(int(s.PoolBytes)))},
 	}, memoryRows(s), throughputRows(s), [][2]string{
 		{"mode", s.Mode},
+		{"gossip", gossipText(s)},
 		{"started", s.Started},
 		{"addresses", addressText(s.Addrs)}, // last, because its text has several lines
 	}) {

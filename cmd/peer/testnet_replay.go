@@ -65,7 +65,7 @@ func addBlocks(run *web.Run, accounts *account.Run, blocks []*account.Block) {
 	}
 }
 
-// addLogs adds when each peer joined, and which blocks its log says nothing about.
+// addLogs adds when each peer joined, which blocks its log says nothing about, and which it has skipped.
 func addLogs(run *web.Run, accounts *account.Run, blocks []*account.Block) {
 	start, tip := blocks[0].Made, blocks[len(blocks)-1].Height
 	for i, log := range accounts.Logs {
@@ -75,6 +75,9 @@ func addLogs(run *web.Run, accounts *account.Run, blocks []*account.Block) {
 		}
 		for _, r := range log.Unlogged(tip) {
 			peer.Unlogged = append(peer.Unlogged, [2]uint64{r.First, r.Last})
+		}
+		for _, r := range log.Skipped() {
+			peer.Skipped = append(peer.Skipped, [2]uint64{r.First, r.Last})
 		}
 	}
 }

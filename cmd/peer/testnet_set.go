@@ -133,6 +133,21 @@ func (n *network) reloadPeer(ctx context.Context, i int) error {
 // reloadPoll is the interval at which a peer is asked for its settings. A reload takes about as long.
 const reloadPoll = 10 * time.Millisecond
 
+// gossipText describes a peer's gossip beside its mode, with the keys of the settings.
+func gossipText(s *apipb.GetStatusResponse) string {
+	text := "fanout automatic"
+	if s.Fanout > 0 {
+		text = fmt.Sprint("fanout ", s.Fanout)
+	}
+	if s.PullEvery > 0 { // older peers do not tell it
+		text += fmt.Sprint(", pull_every ", time.Duration(s.PullEvery))
+	}
+	if s.LogGossip {
+		text += ", log_gossip true"
+	}
+	return text
+}
+
 // hasGossip reports whether a status, which may be nil, shows these settings.
 func hasGossip(s *apipb.GetStatusResponse, g dissemination.Gossip) bool {
 	return s != nil && s.Mode == g.Mode.String() && int(s.Fanout) == g.Fanout && time.Duration(s.PullEvery) == g.PullEvery && s.LogGossip == g.Log

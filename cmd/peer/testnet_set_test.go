@@ -37,6 +37,12 @@ func TestSetChangesTheGossipOfRunningPausedAndStoppedPeers(t *testing.T) {
 	if n.statusOf(t, 0).Fanout != 1 || n.statusOf(t, 1).Fanout != 0 || n.pids(t)[0] != pids[0] {
 		t.Error("want the new fan-out only at peer 0, without a restart")
 	}
+	n.prints(t, "status", "gossip of peer 0: mode push-pull, fanout 1, pull_every 100ms, log_gossip true", "gossip of peers 1, 2, 3: mode pull, fanout automatic")
+	if status := peer(t, "status", "--dir", n.dir, "--peer", "0").Want(t, cli.ExitOK).Out; !strings.Contains(status, "fanout 1, pull_every 100ms") {
+		t.Errorf("the peer's status lacks its gossip:\n%s", status)
+	}
+	n.do(t, "up", "--fanout", "2").Want(t, cli.ExitRefused, "peer testnet down", "peer testnet set")
+
 	n.submitTo(t, 0, "pushed")
 	logs := n.do(t, "logs", "0", "--height", "2").Want(t, cli.ExitOK).Out
 	if strings.Count(logs, "block pushed") != 1 || strings.Contains(logs, ",peer-") {

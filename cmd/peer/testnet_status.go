@@ -41,6 +41,8 @@ type peerStatus struct {
 	// AppGRPC and AppREST are the values of {grpc} and {rest} in the application's command.
 	AppGRPC string `json:"app_grpc,omitempty"`
 	AppREST string `json:"app_rest,omitempty"`
+
+	gossip string // its settings, for people; empty: it has not answered
 }
 
 func (s peerStatus) isRunningOrderer() bool {
@@ -80,6 +82,7 @@ func testnetStatus() *cobra.Command {
 		}
 		return out.Write(cmd, all, func(w io.Writer) error {
 			err := report.WriteAligned(w, cli.Width(os.Stdout), peerColumns, all.Peers)
+			all.printGossip(w)
 			all.printLinks(w)
 			all.printOrdering(w)
 			all.printLeaderAdvice(w, n.dir)
@@ -104,6 +107,21 @@ func (all testnetOverview) MarshalJSON() (_ []byte, err error) {
 		}
 	}
 	return json.Marshal(view)
+}
+
+// printGossip prints the gossip settings of the peers that have answered. Peers with the same settings share a line.
+func (all testnetOverview) printGossip(w io.Writer) {
+	texts, peersWith := groupPeers(all.Peers, func(s peerStatus) string { return s.gossip })
+	for _, text := range texts {
+		owners := peersText(peersWith[text])
+		switch {
+		case len(peersWith[text]) == len(all.Peers):
+			owners = "each peer"
+		case len(texts) == 1:
+			owners = "each peer that answers"
+		}
+		fmt.Fprintf(w, "gossip of %s: %s\n", owners, text)
+	}
 }
 
 // printLinks prints the lines about emulated links.
@@ -162,20 +180,26 @@ func (all testnetOverview) printLeaderAdvice(w io.Writer, dir string) {
 
 // printReasons prints why peers are not ready, or why transactions wait. Peers with the same reason share a line.
 func printReasons(w io.Writer, peers []peerStatus) {
-	var reasons []string
-	peersWith := map[string][]int{}
-	for _, s := range peers {
-		if s.Reason == "" {
-			continue
-		}
-		if peersWith[s.Reason] == nil {
-			reasons = append(reasons, s.Reason)
-		}
-		peersWith[s.Reason] = append(peersWith[s.Reason], s.Peer)
-	}
+	reasons, peersWith := groupPeers(peers, func(s peerStatus) string { return s.Reason })
 	for _, reason := range reasons {
 		fmt.Fprintf(w, "%s: %s\n", peersText(peersWith[reason]), reason)
 	}
+}
+
+// groupPeers returns the different texts of some peers, except the empty one, and the peers that have each.
+func groupPeers(peers []peerStatus, textOf func(peerStatus) string) (texts []string, peersWith map[string][]int) {
+	peersWith = map[string][]int{}
+	for _, s := range peers {
+		text := textOf(s)
+		if text == "" {
+			continue
+		}
+		if peersWith[text] == nil {
+			texts = append(texts, text)
+		}
+		peersWith[text] = append(peersWith[text], s.Peer)
+	}
+	return texts, peersWith
 }
 
 // printStoppedApps prints which applications are down, and the remedy.
@@ -372,5 +396,6 @@ func (n *network) status(ctx context.Context, i int) (peerStatus, *apipb.GetStat
 		s.State = "not ready"
 	}
 	s.Height, s.TipID, s.Neighbours, s.PoolTxs = got.Height, got.TipId, got.Neighbours, got.PoolTxs
+	s.gossip = "mode " + got.Mode + ", " + gossipText(got)
 	return s, got, nil
 }

@@ -117,6 +117,9 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return nil, err
 	}
 	if err := n.checkStopped(); err != nil {
+		if errors.Is(err, ErrRunning) {
+			err = fmt.Errorf("%w; peer testnet set changes its gossip while it runs", err)
+		}
 		return nil, err
 	}
 	refuse := func(reason, flags string) (*Network, error) {

@@ -29,7 +29,7 @@ func Add(run *web.Run, actions []actionlog.Action) {
 	for i, a := range actions {
 		at := offset(run, a.Time)
 		if at >= 0 {
-			run.Events = append(run.Events, web.Event{At: at, Text: text(a, len(run.Peers))})
+			run.Events = append(run.Events, web.Event{At: at, Text: text(a, len(run.Peers)-addedBy(actions[i:]))})
 		}
 		if a.Sides != nil {
 			connected = mainSide(run, a.Sides, at, nextChangeOfSides(run, actions[i+1:]))
@@ -51,21 +51,38 @@ func Add(run *web.Run, actions []actionlog.Action) {
 
 			isCutOff := connected != nil && !slices.Contains(connected, number)
 			SetAway(peer, at, isDown[number] || isCutOff)
+			if slices.Contains(a.Peers, number) {
+				noteLeaving(peer, a.Kind, at, isCutOff)
+			}
 		}
 	}
 }
 
+// noteLeaving records the periods in which the others know that a peer has shut down.
+func noteLeaving(peer *web.Peer, kind actionlog.Kind, at float64, isCutOff bool) {
+	switch {
+	case kind == actionlog.Stop && !isCutOff:
+		peer.Left = withState(peer.Left, at, true)
+	case kind == actionlog.Start:
+		peer.Left = withState(peer.Left, at, false)
+	}
+}
+
 // SetAway begins or ends a peer's absence at a time, unless the peer is in that state already.
-func SetAway(peer *web.Peer, at float64, isAway bool) {
-	last := len(peer.Away) - 1
-	wasAway := last >= 0 && peer.Away[last][1] == Forever
+func SetAway(peer *web.Peer, at float64, isAway bool) { peer.Away = withState(peer.Away, at, isAway) }
+
+// withState returns the periods of a state, after it has begun or ended at a time.
+func withState(periods [][2]float64, at float64, holds bool) [][2]float64 {
+	last := len(periods) - 1
+	hasHeld := last >= 0 && periods[last][1] == Forever
 
 	switch {
-	case isAway && !wasAway:
-		peer.Away = append(peer.Away, [2]float64{at, Forever})
-	case wasAway && !isAway:
-		peer.Away[last][1] = at
+	case holds && !hasHeld:
+		return append(periods, [2]float64{at, Forever})
+	case hasHeld && !holds:
+		periods[last][1] = at
 	}
+	return periods
 }
 
 // offset returns a time in milliseconds since the run's start.
@@ -73,14 +90,35 @@ func offset(run *web.Run, t time.Time) float64 {
 	return float64(t.Sub(time.UnixMilli(run.Start)).Microseconds()) / 1000
 }
 
-func text(a actionlog.Action, allPeers int) string {
-	if len(a.Peers) == allPeers {
-		return fmt.Sprintf("%s all", a.Kind)
+// addedBy returns the number of peers that some actions add.
+func addedBy(actions []actionlog.Action) (peers int) {
+	for _, a := range actions {
+		if a.Kind == actionlog.Add {
+			peers += len(a.Peers)
+		}
 	}
-	if len(a.Peers) > maxNamed {
-		return fmt.Sprintf("%s %d peers", a.Kind, len(a.Peers))
+	return peers
+}
+
+// text describes an action in a network with a number of members, such as "cut peer 3" or "set fanout 2".
+func text(a actionlog.Action, members int) string {
+	isOfAll := len(a.Peers) == members && a.Kind != actionlog.Add
+	whom := actionlog.PeersText(a.Peers)
+	switch {
+	case isOfAll:
+		whom = "all"
+	case len(a.Peers) > maxNamed:
+		whom = fmt.Sprintf("%d peers", len(a.Peers))
 	}
-	return fmt.Sprintf("%s %s", a.Kind, actionlog.PeersText(a.Peers))
+
+	hasValues := a.Detail != "" && (a.Kind == actionlog.Set || a.Kind == actionlog.Link)
+	switch {
+	case !hasValues:
+		return fmt.Sprintf("%s %s", a.Kind, whom)
+	case isOfAll:
+		return fmt.Sprintf("%s %s", a.Kind, a.Detail)
+	}
+	return fmt.Sprintf("%s %s: %s", a.Kind, whom, a.Detail)
 }
 
 func nextChangeOfSides(run *web.Run, later []actionlog.Action) float64 {

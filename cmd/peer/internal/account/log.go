@@ -23,6 +23,7 @@ type Log struct {
 	ended      time.Time
 	hasHeight  bool    // some line tells the peer's height
 	lowest     uint64  // the height before the first such line
+	wasAsked   bool    // the running peer has told its height
 	firstStart *start  // nil: the log has no start
 	summarized []Range // by log_blocks
 	skipped    []Range // by snapshots
@@ -175,6 +176,9 @@ func (l *Log) Unlogged(tip uint64) []Range {
 	}
 	return missing(l.heights(), Range{1, tip})
 }
+
+// Skipped returns the heights that the peer never got, since it began at a later snapshot.
+func (l *Log) Skipped() []Range { return l.skipped }
 
 // missing returns the parts of a range that ascending heights leave out.
 func missing(heights []uint64, within Range) (gaps []Range) {

@@ -27,8 +27,9 @@ func blockReportCommand() *cobra.Command {
 peers must log with log_format = "json" at the level info. Latencies are as exact as the
 machines' clocks. The command needs no running peer, and does not compare ledgers.
 
-Files may be compressed with gzip, bzip2 or zstd. Rotated files count as one peer if they
-are named like alice.log, alice.log.1 and alice.log.2.gz.`,
+Each file must have the lines of only one peer. Files may be compressed with gzip, bzip2 or
+zstd. Rotated files count as one peer if they are named like alice.log, alice.log.1 and
+alice.log.2.gz.`,
 		Example: `  journalctl -u grapevine -o cat >alice.log
   peer block report alice.log bob.log carol.log --last 20`,
 		Args: cobra.MinimumNArgs(1),
@@ -44,10 +45,10 @@ are named like alice.log, alice.log.1 and alice.log.2.gz.`,
 			fmt.Fprintln(cmd.ErrOrStderr(), warning)
 		}
 
-		facts := account.Facts(run.Last(last))
-		r := report.Report{Peers: len(run.Logs), Blocks: report.Merge(facts)}
+		blocks := run.Last(last)
+		r := report.Report{Peers: len(run.Logs), Blocks: run.Rows(blocks)}
 		return out.Write(cmd, logReport{r.Peers, r.Blocks}, func(w io.Writer) error {
-			return r.WriteBlocks(w, cli.Width(os.Stdout), report.Totals(facts))
+			return r.WriteBlocks(w, cli.Width(os.Stdout), report.Totals(account.Facts(blocks)))
 		})
 	}
 	return cmd

@@ -15,6 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/cmd/internal/cli"
 	"grapevine/internal/ordering/cutting"
+	"grapevine/internal/text/amount"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/traffic"
 )
@@ -156,10 +157,10 @@ func signAhead(lifetime uint64) time.Duration {
 func loadTable(w io.Writer, r traffic.Result) {
 	fmt.Fprintf(w, "offered\t%d\naccepted\t%d\nrefused\t%d\nnever answered\t%d\n", r.Offered, r.Accepted, r.Refused, r.Failed)
 	fmt.Fprintf(w, "retried requests\t%d\noffered late\t%d\n", r.Retried, r.Late)
-	fmt.Fprintf(w, "time\t%.1f s\nrate\t%.1f accepted/s\n", r.Seconds, r.Rate)
+	fmt.Fprintf(w, "time\t%s\nrate\t%.1f accepted/s\n", amount.FormatMillis(1000*r.Seconds), r.Rate)
 	after := "–"
 	if r.Failed < r.Offered {
-		after = fmt.Sprintf("p50 %.1f ms, p95 %.1f ms, max %.1f ms", r.P50, r.P95, r.Max)
+		after = fmt.Sprintf("p50 %s, p95 %s, max %s", amount.FormatMillis(r.P50), amount.FormatMillis(r.P95), amount.FormatMillis(r.Max))
 	}
 	fmt.Fprintf(w, "acknowledged after\t%s\n", after)
 }

@@ -72,7 +72,7 @@ func testnetReport() *cobra.Command {
 		}
 		blocks := run.Last(last)
 		facts := account.Facts(blocks)
-		r.Blocks = report.Merge(facts)
+		r.Blocks = run.Rows(blocks)
 
 		if page != "" {
 			if err := writeReplay(page, replay(n.Network, run, blocks)); err != nil {

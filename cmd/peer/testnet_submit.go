@@ -18,6 +18,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/peer/internal/submit"
 	"grapevine/internal/p2p/emulation"
+	"grapevine/internal/text/amount"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"
@@ -307,7 +308,7 @@ func (s *lineSubmission) findMissing(ctx context.Context, at ledgers.Peer, faile
 
 // print writes the result as a sentence.
 func (s *lineSubmission) print(w io.Writer) {
-	fmt.Fprintf(w, "%s accepted in %.1f s", report.Count(s.res.Accepted, "line"), s.res.Seconds)
+	fmt.Fprintf(w, "%s accepted in %s", report.Count(s.res.Accepted, "line"), amount.FormatMillis(1000*s.res.Seconds))
 	if s.wait {
 		fmt.Fprint(w, ", and ")
 		if uncommitted := s.res.Expired + s.res.Missing; uncommitted > 0 {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"grapevine/internal/text/amount"
 )
 
 // line is a row of the report's table: the figures of a block, or the totals.
@@ -18,12 +20,12 @@ type line struct {
 	head, id, peers string // the cells that differ between a block and the totals
 }
 
-// latency formats a percentile in milliseconds. It returns unknown when there are no latencies.
+// latency formats a percentile. It returns unknown when there are no latencies.
 func (l line) latency(ms float64) string {
 	if !l.hasLatencies() {
 		return unknown
 	}
-	return Figure(ms).Millis()
+	return Figure(ms).duration()
 }
 
 // columns are the columns of the report's table.
@@ -65,7 +67,7 @@ func (r Report) WriteTable(w io.Writer, width int, t Total) error {
 func (r Report) WriteBlocks(w io.Writer, width int, t Total) error {
 	var lines []line
 	for _, b := range r.Blocks {
-		lines = append(lines, line{b, strconv.FormatUint(b.Height, 10), b.ID.Short(), fmt.Sprintf("%d/%d", b.Peers, r.Peers)})
+		lines = append(lines, line{b, strconv.FormatUint(b.Height, 10), b.ID.Short(), r.reach(b)})
 	}
 	lines = append(lines, line{t.Block, "total", Count(t.Blocks, "block"), ""})
 	shown := columns
@@ -73,6 +75,14 @@ func (r Report) WriteBlocks(w io.Writer, width int, t Total) error {
 		shown = slices.DeleteFunc(slices.Clone(columns), func(c Column[line]) bool { return slices.Contains(shardColumns, c.Head) })
 	}
 	return WriteAligned(w, width, shown, lines)
+}
+
+// reach says how many of those who were members when a block was made have accepted it.
+func (r Report) reach(b Block) string {
+	if b.Members == 0 {
+		return fmt.Sprintf("%d/%d", b.Peers, r.Peers)
+	}
+	return fmt.Sprintf("%d/%d", b.Peers-b.Newcomers, b.Members)
 }
 
 // verdict says whether the compared ledgers agree, and lists the peers whose ledgers were not compared.
@@ -282,6 +292,14 @@ func (f Figure) Show(format string, factor float64) string {
 
 // Millis formats a time in milliseconds.
 func (f Figure) Millis() string { return f.Show("%.1f ms", 1) }
+
+// duration formats a number of milliseconds in the unit that fits it.
+func (f Figure) duration() string {
+	if !f.Known() {
+		return unknown
+	}
+	return amount.FormatMillis(float64(f))
+}
 
 // Times formats a ratio.
 func (f Figure) Times() string { return f.Show("%.2f", 1) }

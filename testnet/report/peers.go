@@ -59,8 +59,8 @@ func (r Report) WritePeers(w io.Writer, width int, facts []Fact) error {
 
 	shown := []Column[*peerLine]{
 		{Head: "peer", Cell: func(l *peerLine) string { return l.head }},
-		{Head: "p50", Cell: func(l *peerLine) string { return l.spread.Rank(50).Millis() }, Spare: 1},
-		{Head: "max", Cell: func(l *peerLine) string { return l.spread.Rank(100).Millis() }, Spare: 2},
+		{Head: "p50", Cell: func(l *peerLine) string { return l.spread.Rank(50).duration() }, Spare: 1},
+		{Head: "max", Cell: func(l *peerLine) string { return l.spread.Rank(100).duration() }, Spare: 2},
 	}
 	for _, via := range []arrival.Via{arrival.Own, arrival.Push, arrival.Shards, arrival.Pull, arrival.CatchUp} {
 		if via == arrival.Shards && totals.counts[via] == 0 {

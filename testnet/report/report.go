@@ -78,6 +78,10 @@ type Block struct {
 	ShardsIn   int     `json:"shards_in"`   // useful shards that all peers received
 	ShardsFrom float64 `json:"shards_from"` // mean number of peers from which a peer received useful shards
 	ShardsVain int     `json:"shards_vain"` // bytes of useless shards that all peers received
+
+	// Members is the number of peers that had started when the block was made. Merge cannot know it, and leaves it 0. If it is set, the
+	// table counts only those peers.
+	Members int `json:"-"`
 }
 
 // Total has the figures over all blocks. Its Height, ID and Peers have no meaning.

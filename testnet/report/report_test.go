@@ -312,8 +312,8 @@ func TestTableFitsAWidth(t *testing.T) {
 		without string
 	}{
 		{0, ""}, {140, ""},
-		{95, "(in 95 columns without bytes)"},
-		{80, "(in 80 columns without id, bytes, waste)"},
+		{90, "(in 90 columns without bytes)"},
+		{75, "(in 75 columns without id, bytes, waste)"},
 	} {
 		var b strings.Builder
 		r := Report{Peers: 200, Asked: 200, Blocks: Merge(facts)}
@@ -362,9 +362,9 @@ func ExampleReport_WriteTable_shards() {
 		panic(err)
 	}
 	// Output:
-	// height        id   txs    bytes  peers       p50       p95       max  hops  push  shards  pull  catch-up  waste  shards in  from  surplus
-	//      1  aa000000  4000  1.0 MiB    3/3  130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0   0.00       1040   1.5  4.0 KiB
-	//  total   1 block  4000  1.0 MiB         130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0   0.00       1040   1.5  4.0 KiB
+	// height        id   txs    bytes  peers     p50     p95     max  hops  push  shards  pull  catch-up  waste  shards in  from  surplus
+	//      1  aa000000  4000  1.0 MiB    3/3  130 ms  390 ms  390 ms     0     1       1     0         0   0.00       1040   1.5  4.0 KiB
+	//  total   1 block  4000  1.0 MiB         130 ms  390 ms  390 ms     0     1       1     0         0   0.00       1040   1.5  4.0 KiB
 	// 3 peers, height 1: the ledgers agree
 }
 

@@ -47,12 +47,13 @@ look() {
 	shows "$@"
 }
 
-# shows PAGE#SECTION N succeeds if block.out has the lines of the block's output, in their order. "…" stands for any text, and
-# a number for any number, except in counts such as "2 of 4".
+# shows PAGE#SECTION N succeeds if block.out has the lines of the block's output, in their order. "…" stands for any text, a
+# duration for any duration, and a number for any number, except in counts such as "2 of 4".
 shows() {
 	local pattern
 	cat block.out
-	pattern=$(sed -E 's/[][().*+?^$|{}\\]/\\&/g; s/…/.*/g; /[0-9] of [0-9]/!s/[0-9]+/[0-9]+/g; s/^ */.*/; s/ +/ /g' "$BLOCKS/$*.out" | tr -d '\n')
+	pattern=$(sed -E 's/[][().*+?^$|{}\\]/\\&/g; s/…/.*/g; s/[0-9]+(\\\.[0-9])? m?s( |,|\\|$)/<time>\2/g; /[0-9] of [0-9]/!s/[0-9]+/[0-9]+/g
+		s/<time>/[0-9.]+ (ms|s|min)( [0-9]+ s)?/g; s/^ */.*/; s/ +/ /g' "$BLOCKS/$*.out" | tr -d '\n')
 	tr -s ' \n' ' ' <block.out | grep -E -- "$pattern" >/dev/null && return
 	echo "the page shows instead:" && cat "$BLOCKS/$*.out" && return 1
 }

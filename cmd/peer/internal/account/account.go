@@ -21,7 +21,7 @@ type Run struct {
 	Logs     []*Log             // by peer
 	Blocks   []*Block           // by height; at a fork, by their first acceptance
 	Actions  []actionlog.Action // of a testnet
-	Warnings []string           // about files that were left out, or that may belong together
+	Warnings []string           // about files and lines that were left out, and files that may belong together
 
 	numbers map[string]int // by peer ID
 }
@@ -250,6 +250,24 @@ func (r *Run) Last(n int) []*Block {
 		first -= len(r.At(r.Blocks[first-1].Height))
 	}
 	return r.Blocks[first:]
+}
+
+// Rows returns the rows of a report for some blocks.
+func (r *Run) Rows(blocks []*Block) []report.Block {
+	members := map[block.ID]int{}
+	for _, b := range blocks {
+		for peer := range r.Logs {
+			if r.wasMember(peer, b) {
+				members[b.ID]++
+			}
+		}
+	}
+
+	rows := report.Merge(Facts(blocks))
+	for i := range rows {
+		rows[i].Members = members[rows[i].ID]
+	}
+	return rows
 }
 
 // Facts returns the facts of some blocks, for package report.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"grapevine/block"
 	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
+	"grapevine/testnet/report"
 )
 
 func line(second uint64, message, attrs string) string {
@@ -150,5 +152,38 @@ func TestPeerThatBeganAtASnapshotLacksEarlierBlocks(t *testing.T) {
 	r := readOnePeer(t, map[string]string{"peer.log": line(1, "beginning the chain at a snapshot", `"height":7`) + accepted(8)})
 	if part := r.Part(&Block{Height: 3}, 0); part.Has || part.Unknown != Snapshot {
 		t.Errorf("its part in block 3 is %+v", part)
+	}
+}
+
+func TestAnEmptyLogIsAGapUnlessItsPeerHasNoBlock(t *testing.T) {
+	full, _ := write(t, map[string]string{"peer.log": accepted(1, 2)})
+	empty, _ := write(t, map[string]string{"peer.log": ""})
+	r := testkit.Must(ReadTestnet(full, []local.Peer{{Home: full}, {Home: empty}}, nil))
+
+	want := []string{"peer 1: the report has 0 of its 2 blocks; " + Silent.Explanation()}
+	if got := r.Gaps(0); !slices.Equal(got, want) {
+		t.Errorf("a stopped peer has the gaps %q, want %q", got, want)
+	}
+
+	r.Logs[1].Reached(0)
+	if got := r.Gaps(0); got != nil {
+		t.Errorf("a running peer without blocks has the gaps %q", got)
+	}
+}
+
+func TestAReportCountsThoseWhoWereMembers(t *testing.T) {
+	joins := line(2, "node started", fmt.Sprintf(`"joined":%q`, time.Unix(1_000_002, 500).Format(time.RFC3339Nano)))
+	_, paths := write(t, map[string]string{"founder": accepted(1, 2, 3, 4), "newcomer": joins + accepted(2, 3)})
+	r := testkit.Must(ReadFiles(paths))
+	rows := r.Rows(r.Blocks)
+
+	var table strings.Builder
+	testkit.NoError(t, report.Report{Peers: 2, Blocks: rows}.WriteBlocks(&table, 0, report.Total{}))
+	got := regexp.MustCompile(`\d/\d`).FindAllString(table.String(), -1)
+	if want := []string{"1/1", "1/1", "2/2", "1/2"}; !slices.Equal(got, want) {
+		t.Errorf("the table counts %q, want %q", got, want)
+	}
+	if rows[1].Peers != 2 || rows[1].Newcomers != 1 {
+		t.Errorf("block 2 is %+v, want the newcomer among its peers", rows[1])
 	}
 }

@@ -10,9 +10,12 @@ import (
 )
 
 // Reached records the height that a running peer has told, which its log may not show.
-func (l *Log) Reached(height uint64) { l.Height = max(l.Height, height) }
+func (l *Log) Reached(height uint64) {
+	l.Height = max(l.Height, height)
+	l.wasAsked = true
+}
 
-// Gaps says which logs lack some of the last blocks that their peers have, and why. With a last of 0 it covers all blocks.
+// Gaps says which logs lack some of the last blocks that their peers have or may have, and why. With a last of 0 it covers all blocks.
 func (r *Run) Gaps(last int) (lines []string) {
 	tip := r.Height()
 	first := uint64(1)
@@ -23,7 +26,12 @@ func (r *Run) Gaps(last int) (lines []string) {
 	peersOf := map[string][]int{} // by the text, so that many peers share a line
 	var texts []string
 	for peer, log := range r.Logs {
-		text := log.gapText(Range{first, log.Height})
+		within := Range{first, log.Height}
+		if isHeightKnown := log.hasHeight || log.wasAsked; !isHeightKnown {
+			within.Last = tip
+		}
+
+		text := log.gapText(within)
 		if text == "" {
 			continue
 		}

@@ -53,15 +53,19 @@ type source struct {
 	log   *Log
 }
 
-// ReadFiles reads log files, of which several may be of one peer.
+// ReadFiles reads log files, of which several may be of one peer. It refuses a file with the lines of several peers.
 func ReadFiles(paths []string) (*Run, error) {
 	var sources []*source
+	var warnings []string
 	for _, path := range paths {
-		file := &source{paths: []string{path}, log: &Log{}}
-		if err := readFile(0, path, file.log.add); err != nil {
+		file, err := readGivenFile(path)
+		if err != nil {
 			return nil, err
 		}
-		sources = append(sources, file)
+		if file.unread > 0 {
+			warnings = append(warnings, file.unreadText())
+		}
+		sources = append(sources, &source{paths: []string{path}, log: &file.log})
 	}
 	sources = joinFilesOfOnePeer(sources)
 
@@ -74,7 +78,7 @@ func ReadFiles(paths []string) (*Run, error) {
 	}
 
 	r := newRun(logs, nil)
-	r.Warnings = doubts(sources)
+	r.Warnings = append(warnings, doubts(sources)...)
 	return r, nil
 }
 

@@ -12,6 +12,7 @@ type excerpt struct {
 	height     uint64
 	isAccepted bool       // in the lines so far
 	settings   []settings // in the order of time
+	newLeaders []string   // the peer IDs of those that began to lead at the height, if this peer is an orderer
 
 	// These are by the short ID of the block, since orderers may propose several at one height.
 	pushes     map[string][]blockLine
@@ -36,6 +37,23 @@ type pullLine struct {
 	To, Reason string
 	Tip        uint64
 	Known      []uint64
+}
+
+// leaderLine is a line that names the leader.
+type leaderLine struct {
+	Msg, Leader  string
+	Height, Term uint64
+}
+
+// firstHeight returns the height of the first block of a leader that an orderer has helped to choose, or 0.
+func (l leaderLine) firstHeight() uint64 {
+	switch {
+	case l.Msg == logline.LeaderReplaced:
+		return l.Height
+	case l.Term > 0: // Raft names its tip
+		return l.Height + 1
+	}
+	return 0
 }
 
 // settings are those of a peer's gossip from a time on, as the lines of a start and of a change give them.
@@ -66,6 +84,12 @@ func (e *excerpt) add(line report.Line) {
 
 	case logline.BlockAccepted:
 		e.isAccepted = e.isAccepted || line.Fact.Height == e.height
+
+	case logline.LeaderReplaced, logline.LeaderKnown:
+		var l leaderLine
+		if line.Decode(&l) == nil && l.firstHeight() == e.height {
+			e.newLeaders = append(e.newLeaders, l.Leader)
+		}
 
 	case logline.PullSent:
 		e.noteGossipLine()

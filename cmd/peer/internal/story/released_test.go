@@ -25,8 +25,8 @@ func releasedPeers() (peers []local.Peer) {
 
 func TestLogsOfTheLastReleaseGiveAStory(t *testing.T) {
 	for height, want := range map[uint64][]string{
-		1: {"5 of 5 peers", "peer 2        own   ", "Peer 4 was not a member until "},
-		2: {"5 of 5 peers", "do not tell which orderer made the block", "Push missed peer 2: it was down"},
+		1: {"4 of 4 peers", "peer 2        own   ", "Peer 4 was not a member until "},
+		2: {"4 of 4 peers", "do not tell which orderer made the block", "Push missed peer 2: it was down"},
 		4: {"5 of 5 peers", "peer 1     own   ", "└─ peer 3  push  266 ms"},
 	} {
 		var text strings.Builder
@@ -36,7 +36,7 @@ func TestLogsOfTheLastReleaseGiveAStory(t *testing.T) {
 				t.Errorf("the story lacks %q:\n%s", part, &text)
 			}
 		}
-		if strings.Count(text.String(), " own ") > 1 || strings.Contains(text.String(), "-1 ms") {
+		if strings.Count(text.String(), " own ") > 1 || strings.Contains(text.String(), "−") {
 			t.Errorf("the story has several producers, or a push before the block:\n%s", &text)
 		}
 	}

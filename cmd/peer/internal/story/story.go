@@ -50,6 +50,8 @@ type Peer struct {
 	Pull           *Pull         `json:"pull,omitempty"` // the one that brought the block
 	Away           *Absence      `json:"away,omitempty"`
 	Fork           block.ID      `json:"fork,omitzero"` // the other block that it has accepted at this height
+
+	hasPulledProposal bool // as an orderer does with a new leader's first block
 }
 
 // Pull is a pull with its digest.
@@ -93,8 +95,9 @@ func Read(dir string, peers []local.Peer, height uint64) (*Story, error) {
 		part := run.Part(b, peer)
 		p := s.partOf(peer, part)
 		s.addGossip(&p, e)
-		p.Missed = s.isMissed(p, part)
 		p.Away = s.absence(peer, part, b.Facts[0].Peer)
+		p.hasPulledProposal = s.hasPulledProposal(p, e)
+		p.Missed = s.isMissed(p, part)
 		s.Peers = append(s.Peers, p)
 		s.noteCoverage(p, part, e)
 	}
@@ -171,11 +174,22 @@ func (s *Story) addGossip(p *Peer, e *excerpt) {
 	}
 }
 
+// hasPulledProposal reports whether a peer is an orderer that has pulled a new leader's first block. It ignores the push of such a block
+// until it has the proposal, since any orderer can sign one.
+func (s *Story) hasPulledProposal(p Peer, e *excerpt) bool {
+	isProducer := func(id string) bool {
+		leader := s.run.NumberOf(id)
+		return s.Producer == nil || leader != nil && s.isBy(*leader)
+	}
+	isPushOn := s.Push != nil && *s.Push
+	return isPushOn && p.Via == arrival.Pull && p.Away == nil && slices.ContainsFunc(e.newLeaders, isProducer)
+}
+
 // isMissed reports whether push is known to have failed at a peer.
 func (s *Story) isMissed(p Peer, part account.Part) bool {
 	isExpected := s.Push != nil && *s.Push && part.WasMember && !s.isBy(p.Peer)
 	switch {
-	case !isExpected || part.Unknown != "":
+	case !isExpected || part.Unknown != "" || p.hasPulledProposal:
 		return false
 	case part.Fact == nil:
 		return !part.Has && p.Pushed == nil // a peer that has passed the block on may only wait for the rest of it

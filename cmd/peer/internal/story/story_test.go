@@ -76,7 +76,7 @@ func TestStoryNamesThePullThatRepairedAMiss(t *testing.T) {
 		start + accepted(70, "catch-up", "p2", 0),
 	}, nil, `5 of 6 peers
 PEER          VIA       FINAL   PUSHED  TO     DUPLICATES FROM
-peer 0        own       0 ms    1 ms    1 2
+peer 0        own       0.0 ms  1.0 ms  1 2
 ├─ peer 1     push      51 ms   50 ms   2 4 5
 │  └─ peer 3  pull      420 ms
 └─ peer 2     push      55 ms                  1
@@ -102,17 +102,17 @@ func TestStoryExplainsAbsencesWithoutTheGossipLog(t *testing.T) {
 		{Time: at(3000), Kind: actionlog.Resume, Peers: []int{3}},
 		{Time: at(20_000), Kind: actionlog.Heal, Peers: []int{1}, Sides: [][]int{{0, 1, 2, 3, 4}}},
 		{Time: at(30_000), Kind: actionlog.Add, Peers: []int{5}},
-	}, `4 of 6 peers
+	}, `4 of 5 peers
 PEER       VIA       FINAL
-peer 0     own       2 ms
+peer 0     own       2.0 ms
 ├─ peer 4  pull      500 ms
-├─ peer 3  push      3100 ms
-└─ peer 1  catch-up  21.0 s
-Push missed peer 1: it was cut off until 20.0 s. Catch-up brought the block.
+├─ peer 3  push      3.1 s
+└─ peer 1  catch-up  21 s
+Push missed peer 1: it was cut off until 20 s. Catch-up brought the block.
 Push missed peer 2: it was down. It has not accepted the block.
-Peer 3 was paused until 3000 ms, and got the push late.
+Peer 3 was paused until 3.0 s, and got the push late.
 Push missed peer 4. A pull brought the block.
-Peer 5 was not a member until 30.0 s. It has not accepted the block.
+Peer 5 was not a member until 30 s. It has not accepted the block.
 `+gossipHint)
 }
 
@@ -125,11 +125,11 @@ func TestStoryShowsCyclesAndForks(t *testing.T) {
 		accepted(100, "push", "p2", 1),
 		strings.Replace(accepted(60, "push", "p0", 0), "ab00", "cd00", 1),
 	}, nil, `4 of 5 peers
-PEER       VIA              FINAL
-peer 0     catch-up from 1  900 ms
-└─ peer 1  push             50 ms
-peer 2     catch-up from 3  800 ms
-└─ peer 3  push             100 ms
+PEER       VIA                   FINAL
+peer 0     catch-up from peer 1  900 ms
+└─ peer 1  push                  50 ms
+peer 2     catch-up from peer 3  800 ms
+└─ peer 3  push                  100 ms
 Push missed peer 2. Catch-up brought the block.
 Push missed peer 4. It has accepted ANOTHER block, cd000000: see peer testnet report.`)
 }
@@ -142,7 +142,7 @@ func TestStorySaysOnceThatPushIsOff(t *testing.T) {
 		start + accepted(400, "pull", "p0", 0),
 	}, nil, `3 of 3 peers
 PEER       VIA   FINAL
-peer 0     own   2 ms
+peer 0     own   2.0 ms
 ├─ peer 1  pull  300 ms
 └─ peer 2  pull  400 ms
 Push is off: the mode is pull.`)
@@ -157,7 +157,7 @@ func TestStoryBlamesNobodyForATruncatedLog(t *testing.T) {
 		start + accepted(400, "pull", "p0", 0), // peer 1 or 2 may have chosen it
 	}, nil, `at least 3 of 4 peers
 PEER       VIA   FINAL   PUSHED  TO   DUPLICATES FROM
-peer 0     own   2 ms    1 ms    1 2
+peer 0     own   2.0 ms  1.0 ms  1 2
 └─ peer 3  pull  400 ms
 The way to peer 1 is unknown: its log mentions no height: it was truncated, or log_level is above info.
 The way to peer 2 is unknown: its log begins later: it was truncated, or an older file is gone.
@@ -175,9 +175,48 @@ func TestStoryShowsBothTimesAndTheProducerOfTheHeader(t *testing.T) {
 		accepted(239, "own", "", 0), // an older release
 	}, nil, `4 of 4 peers
 PEER          VIA      ARRIVED  FINAL
-peer 1        own      1 ms     243 ms
+peer 1        own      1.0 ms   243 ms
 └─ peer 2     push     52 ms    240 ms
    └─ peer 0  push     104 ms   238 ms
 peer 3        unknown           239 ms
 The way to peer 3 is unknown: its orderer spread the block again, and its log does not say how it had got it.`)
+}
+
+func TestStoryBlamesNoPushForANewLeadersFirstBlock(t *testing.T) {
+	replaced := func(height int, leader string) string {
+		return line(-5, "the orderers replace their leader", fmt.Sprintf(`"height":%d,"leader":%q`, height, leader))
+	}
+	wantStory(t, []string{
+		replaced(5, "p0") + accepted(20, "own", "", 0),
+		replaced(5, "p0") + accepted(160, "pull", "p0", 0),
+		line(-5, "the orderers have a leader", `"height":4,"leader":"p0","term":3`) + accepted(170, "pull", "p0", 0),
+		replaced(5, "p0") + accepted(180, "push", "p0", 0),
+		replaced(4, "p0") + accepted(190, "pull", "p0", 0),
+		replaced(5, "p1") + accepted(200, "pull", "p0", 0),
+		line(-5, "the orderers have a leader", `"height":4,"leader":"p0"`) + accepted(210, "pull", "p0", 0),
+	}, nil, `7 of 7 peers
+PEER       VIA   FINAL
+peer 0     own   20 ms
+├─ peer 1  pull  160 ms
+├─ peer 2  pull  170 ms
+├─ peer 3  push  180 ms
+├─ peer 4  pull  190 ms
+├─ peer 5  pull  200 ms
+└─ peer 6  pull  210 ms
+Peer 1 is an orderer, and takes a new leader's first block only after its proposal. A pull brought the block.
+Peer 2 is an orderer, and takes a new leader's first block only after its proposal. A pull brought the block.
+Push missed peer 4. A pull brought the block.
+Push missed peer 5. A pull brought the block.
+Push missed peer 6. A pull brought the block.`)
+}
+
+func TestStoryKnowsThatASkippedBlockNeverArrived(t *testing.T) {
+	skips := line(9000, "beginning the chain at a snapshot", `"height":7`)
+	wantStory(t, []string{accepted(20, "own", "", 0), skips, skips}, []actionlog.Action{
+		{Time: at(8000), Kind: actionlog.Add, Peers: []int{2}},
+	}, `1 of 2 peers
+PEER    VIA  FINAL
+peer 0  own  20 ms
+Peer 1 never got the block: it began at a later snapshot.
+Peer 2 never got the block: it began at a later snapshot.`)
 }

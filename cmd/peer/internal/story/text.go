@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 	"text/tabwriter"
 
+	"grapevine/cmd/peer/internal/account"
 	"grapevine/dissemination/arrival"
 	"grapevine/internal/text/actionlog"
+	"grapevine/internal/text/amount"
 	"grapevine/testnet/report"
 )
 
@@ -43,22 +44,24 @@ func (s *Story) Write(w io.Writer) error {
 	return err
 }
 
+// heading counts the peers that were members when the block was made.
 func (s *Story) heading() string {
+	members := slices.DeleteFunc(slices.Clone(s.Peers), func(p Peer) bool { return !p.Member })
 	reached, bound := 0, ""
-	for _, p := range s.Peers {
+	for _, p := range members {
 		if p.Reached {
 			reached++
-		} else if p.Unknown != "" {
+		} else if p.Unknown != "" && p.Unknown != account.Snapshot {
 			bound = "at least "
 		}
 	}
 	return fmt.Sprintf("block %d (%s) with %s, made at %s, has reached %s%d of %s", s.Height, s.ID.Short(),
-		report.Count(s.Txs, "transaction"), s.Made.Local().Format("15:04:05.000"), bound, reached, report.Count(len(s.Peers), "peer"))
+		report.Count(s.Txs, "transaction"), s.Made.Local().Format("15:04:05.000"), bound, reached, report.Count(len(members), "peer"))
 }
 
 // table returns the lines of the tree.
 func (s *Story) table() (lines []string) {
-	timesDiffer := slices.ContainsFunc(s.Peers, func(p Peer) bool { return p.Arrived != nil && p.Arrived.text() != p.Accepted.text() })
+	timesDiffer := slices.ContainsFunc(s.Peers, Peer.hasWaited)
 	hasGossip := slices.ContainsFunc(s.Peers, func(p Peer) bool { return p.Pushed != nil || p.DuplicatesFrom != nil })
 
 	var text strings.Builder
@@ -79,7 +82,7 @@ func (s *Story) table() (lines []string) {
 	for _, r := range s.tree() {
 		via := cmp.Or(r.Via.String(), "unknown")
 		if r.branch == "" && r.From != nil { // the tree does not show the sender of a root
-			via += fmt.Sprint(" from ", *r.From)
+			via += fmt.Sprint(" from peer ", *r.From)
 		}
 		writeRow(fmt.Sprint(r.branch, "peer ", r.Peer.Peer), via, r.Arrived.text(), r.Accepted.text(), r.Pushed.text(), list(r.PushedTo), list(r.DuplicatesFrom))
 	}
@@ -91,11 +94,20 @@ func (s *Story) table() (lines []string) {
 	return lines
 }
 
+// hasWaited reports whether the block was final at the peer visibly later than it had arrived.
+func (p Peer) hasWaited() bool {
+	return p.Arrived != nil && *p.Accepted-*p.Arrived >= 1 && p.Arrived.text() != p.Accepted.text()
+}
+
 // note says what is unusual about a peer's part, or returns "".
 func (s *Story) note(p Peer) string {
 	switch {
 	case p.Missed:
 		return s.missNote(p)
+	case p.hasPulledProposal:
+		return fmt.Sprintf("Peer %d is an orderer, and takes a new leader's first block only after its proposal. %s.", p.Peer, p.outcome())
+	case p.Unknown == account.Snapshot && !p.Reached:
+		return fmt.Sprintf("Peer %d never got the block: %s.", p.Peer, p.Unknown.Explanation())
 	case p.Unknown != "" && s.isBy(p.Peer):
 		return fmt.Sprintf("The times of peer %d are unknown: %s.", p.Peer, p.Unknown.Explanation())
 	case p.Unknown != "":
@@ -184,13 +196,10 @@ func (a *Absence) text() string {
 
 // text returns a rounded time, or nothing for nil.
 func (m *Millis) text() string {
-	switch {
-	case m == nil:
+	if m == nil {
 		return ""
-	case *m < 10_000:
-		return fmt.Sprintf("%d ms", int(math.Round(float64(*m))))
 	}
-	return fmt.Sprintf("%.1f s", *m/1000)
+	return amount.FormatMillis(float64(*m))
 }
 
 // maxListed is the number of items up to which a list is complete. JSON has all.

@@ -269,7 +269,6 @@ func (n *Node) openHost() error {
 		SourceIP:     n.cfg.SourceIP,
 		Software:     n.cfg.Software,
 		Status:       func() (tip, base uint64) { return n.ledger.Tip().Height, n.ledger.Base() },
-		IsReady:      func() bool { return n.readyWithoutApp() == nil },
 		Describe:     n.fillMemberInfo,
 		Dir:          n.cfg.Dir,
 		MaxMembers:   n.cfg.MaxMembers,

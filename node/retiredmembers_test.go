@@ -12,6 +12,7 @@ import (
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
 	"grapevine/p2p"
+	"grapevine/p2p/wire"
 )
 
 // newRetiringNetwork returns an open network in which the only orderer and the members 1 to running have stored each other.
@@ -59,14 +60,83 @@ func (w *testNetwork) stopNodes(nodes ...int) {
 	}
 }
 
-func TestOrdererSignsAfterMembersWereReplacedWhileAllWereStopped(t *testing.T) {
+// retire does what the status of the stopped orderer has advised for the members that it names.
+func (w *testNetwork) retire(status string) {
+	path := filepath.Join(w.configs[0].Dir, p2p.NeighboursFile)
+
+	var kept strings.Builder
+	for line := range strings.Lines(string(testkit.Must(os.ReadFile(path)))) {
+		shortID := wire.PeerID(strings.TrimSpace(line)).Short()
+		if !strings.Contains(status, shortID) {
+			kept.WriteString(line)
+		}
+	}
+	testkit.NoError(w.t, os.WriteFile(path, []byte(kept.String()), 0o600))
+}
+
+// The orderer sees no departure, so the retired members count until they are half of those that it knows.
+func TestStatusSaysHowToRetireMembersThatWereReplacedWhileAllWereStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newRetiringNetwork(t, 6, 2)
+		w := newRetiringNetwork(t, 5, 2)
 		defer w.stop()
-		for newcomer := 3; newcomer < 6; newcomer++ {
-			w.startNodes(0, newcomer-1, newcomer)
-			w.commitAndLinger(newcomer, fmt.Sprint("with member ", newcomer))
-			w.stopNodes(0, newcomer-1, newcomer)
+		w.startNodes(0, 2, 3)
+		w.commitAndLinger(3, "without member 1")
+		w.stopNodes(0, 2, 3)
+
+		w.startNodes(0, 3, 4)
+		w.awaitProblem(0, time.Minute, "2 of the 4 peers")
+		w.awaitProblem(0, time.Minute, "retire them: stop this peer, and delete their lines from the file neighbours")
+		status := w.nodes[0].Ready().Error()
+
+		w.stopNodes(0)
+		w.retire(status)
+		w.startNodes(0)
+		w.commitAndLinger(4, "without the members 1 and 2")
+	})
+}
+
+func TestMembersThatDepartWhileTheOrdererRunsAreRetired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newRetiringNetwork(t, 4, 3)
+		defer w.stop()
+		w.startNodes(0, 1, 2, 3)
+		w.commitAndLinger(1, "with all members")
+		w.stopNodes(2, 3)
+		time.Sleep(2 * time.Minute) // time to store its neighbours
+
+		w.stopNodes(0)
+		w.startNodes(0)
+		w.commitAndLinger(1, "without the members 2 and 3")
+	})
+}
+
+// Member 2 returns late from a maintenance window, after the orderer has made a block and a backup. Later it alone gets the last block.
+func TestRestoredOrdererWaitsForAMemberThatWasAbsentAtItsBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newRetiringNetwork(t, 3, 2)
+		defer w.stop()
+		w.startNodes(0, 1)
+		w.commitAndLinger(1, "without member 2")
+		restored := backup(t, w.configs[0].Dir)
+		markRestored(t, restored)
+
+		w.startNodes(2)
+		w.commitAndLinger(2, "with member 2")
+		w.stopNodes(1)
+		last := w.lastBlockAtTwo(0)
+
+		w.startNodes(1)
+		w.restart(0, func(c *node.Config) { c.Dir, c.ResetLock = restored, true })
+		w.wantNoOtherBlock(0, last)
+		status := fmt.Sprint(w.nodes[0].Ready())
+		if !strings.Contains(status, "missing are "+w.nodes[2].ID().Short()) || strings.Contains(status, "retire") {
+			t.Errorf("the restored orderer reports: %s", status)
+		}
+
+		w.startNodes(2)
+		w.commitAndLinger(2, "after the restore")
+		if b := testkit.Must(w.nodes[0].Block(last.Height)); b.ID() != last.ID {
+			t.Errorf("the orderer has block %s at height %d, and member 2 had %s", b.ID().Short(), last.Height, last.ID.Short())
 		}
 	})
 }

@@ -175,10 +175,7 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 
 // withRemedies completes the reason why a restored orderer waits.
 func (r *rollCall) withRemedies(reason error) error {
-	if r.rules().Amendable() {
-		return clearance.AdviseRecovery(reason)
-	}
-	return reason
+	return clearance.AfterRestore(reason, r.rules().Amendable())
 }
 
 // unmark replaces the mark by the height of the confirmation, so that a later start notices if the ledger has fallen

@@ -245,7 +245,7 @@ func (q *StartupQuorum) checkEnough(a answers, partialMesh bool) error {
 		}
 		reason := fmt.Sprintf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; start them, or if they run, let them connect to this peer",
 			a.expectedReachable, a.expected, source, clearance.NameList(a.missing))
-		return clearance.Unanswered{Reason: reason, Height: q.height}
+		return clearance.Unanswered{Reason: reason, Height: q.height, CanRetire: !q.Listed}
 	case partialMesh && 2*a.connected <= q.Degree:
 		return fmt.Errorf("%d peers have answered, itself included, want most of the %d that it keeps connections to", a.connected, q.Degree)
 	}

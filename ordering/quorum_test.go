@@ -91,7 +91,7 @@ func TestStartupQuorum(t *testing.T) {
 			{3 * time.Hour, 6, 6, []Member{here("a", 6)}, ""}}},
 		"the home knew others": {StartupQuorum{}, []look{
 			{0, 5, 0, []Member{here("new", 0), knew("a", false), knew("b", false)}, "1 of the 3 peers that this home knew last"},
-			{time.Hour, 5, 0, []Member{here("new", 5), knew("a", false), knew("b", false)}, "missing are a, b; start them, or if they run, let them connect to this peer; the last resort forks the chain"},
+			{time.Hour, 5, 0, []Member{here("new", 5), knew("a", false), knew("b", false)}, "missing are a, b; start them, or if they run, let them connect to this peer; if they will never run again, retire them"},
 			{2 * time.Hour, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, "just answered"},
 			{2*time.Hour + 9*time.Second, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, "waits for b"},
 			{2*time.Hour + 10*time.Second, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, ""}}},

@@ -46,8 +46,9 @@ type Config struct {
 	Software string
 	// Status returns the ledger's tip and base, for the Hello. Nil means zero and zero.
 	Status func() (tip, base uint64)
-	// IsReady reports whether the peer takes part in its network; an orderer must have passed its startup check. Only then does the
-	// host stop storing neighbours of earlier runs that have not returned. Nil means never.
+	// IsReady is not called.
+	//
+	// Deprecated: The host stores the neighbours of earlier runs until they have departed, whether or not the peer is ready.
 	IsReady func() bool
 	// Describe sets the tip, pool and API in the host's own member record. Nil leaves these fields
 	// empty. Describe is called every few seconds and must not block.
@@ -156,9 +157,6 @@ var defaultTiming = timing{
 func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	if c.IsReady == nil {
-		c.IsReady = func() bool { return false }
 	}
 	if c.Status == nil {
 		c.Status = func() (uint64, uint64) { return 0, 0 }

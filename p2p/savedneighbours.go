@@ -130,7 +130,7 @@ func contactsOf(list []peer.AddrInfo) (contacts []membership.Contact) {
 	return contacts
 }
 
-// saveSoon restarts the intervals between saves, since there may be a new address of an orderer, or a member that was forgotten has returned.
+// saveSoon restarts the intervals between saves, since there may be a new address of an orderer, or a member that had departed has returned.
 func (h *Host) saveSoon() {
 	select {
 	case h.saveDue <- struct{}{}:
@@ -160,15 +160,10 @@ func (h *Host) awaitSave(ctx context.Context, interval time.Duration) time.Durat
 func (h *Host) saveNeighbours(ctx context.Context) {
 	selected := h.lastNeighbours
 	savedText := "" // the content of the file
-	firstTip, _ := h.cfg.Status()
 	for interval := firstSaveAfter; ; {
 		interval = h.awaitSave(ctx, interval)
 
-		// An orderer with an old home also grows its chain, by catching up. It needs the whole list until it has passed its startup check.
-		tip, _ := h.cfg.Status()
-		goesOnWithoutAbsent := tip > firstTip && h.cfg.IsReady()
-
-		selected = slices.Concat(h.orderersToSave(selected), h.neighboursToSave(selected, goesOnWithoutAbsent))
+		selected = slices.Concat(h.orderersToSave(selected), h.neighboursToSave(selected))
 		if ctx.Err() != nil { // a host that stops has no membership table, so the selection may be incomplete
 			return
 		}
@@ -224,9 +219,9 @@ func (h *Host) orderersToSave(lastSelected []peer.AddrInfo) (out []peer.AddrInfo
 // neighboursToSave selects the neighbours with the longest connections, since these neighbours are the most likely to stay
 // (Maymounkov and Mazières, Kademlia, 2002, §2.1). Neighbours that this host has dialled come first, since they are reachable.
 // So an attacker cannot make other peers store its address by dialling them. If there are too few neighbours, peers from the
-// last selection are added, unless they have departed. Once the chain goes on without those that have not been heard of in this run,
-// they count as departed too: they may have been retired while this peer was stopped. The result has no orderers.
-func (h *Host) neighboursToSave(lastSelected []peer.AddrInfo, goesOnWithoutAbsent bool) []peer.AddrInfo {
+// last selection are added, unless they have departed. A peer that has not been heard of in this run has not departed: it may
+// return and hold the last block, so a restored orderer has to find it in its backup. The result has no orderers.
+func (h *Host) neighboursToSave(lastSelected []peer.AddrInfo) []peer.AddrInfo {
 	links := slices.DeleteFunc(h.table.neighbourLinks(), func(l *link) bool { // a stranger is not stored, but a member of later rules stays
 		return !l.admitted.Load() && !slices.ContainsFunc(lastSelected, func(i peer.AddrInfo) bool { return i.ID == l.remote() })
 	})
@@ -256,9 +251,7 @@ func (h *Host) neighboursToSave(lastSelected []peer.AddrInfo, goesOnWithoutAbsen
 			continue
 		}
 		state := h.Member(wire.PeerID(info.ID.String())).State
-		isExpected := !h.cfg.Network.rules().Permissioned && h.cfg.Network.admits(info.ID) // others are only dialled, which delays nobody
-		isAbsent := isExpected && (state == "" || state == membership.Tentative.String())
-		isDeparted := state == membership.Dead.String() || state == membership.Left.String() || isAbsent && goesOnWithoutAbsent
+		isDeparted := state == membership.Dead.String() || state == membership.Left.String()
 		hasCurrentView := len(links) > 0 // without neighbours, the states are outdated
 		isSelected := slices.ContainsFunc(out, func(i peer.AddrInfo) bool { return i.ID == info.ID })
 		if len(out) < maxSavedNeighbours && !(hasCurrentView && isDeparted) && !isSelected {

@@ -13,7 +13,8 @@
 //   - While enough orderers are ready, a transaction is committed, and a ready peer follows the chain (progress_test.go).
 //   - After the last step only the faults among a quorum and some members are healed. These peers commit and agree without an
 //     operator (quorum_test.go), also after lasting outages (outages_test.go).
-//   - Members that were retired while all peers were stopped hold nobody up (retirement_test.go).
+//   - A restored orderer waits for a member that was absent at its backup. If retired members hold up a start, the status gives a remedy
+//     that works (retirement_test.go).
 //   - A backlog leaves the ledger's reserve free, and a start needs no space for it (smalldisk_test.go).
 //   - When all peers run, they become ready, commit each acknowledged transaction that has not expired, and fetch the old blocks that
 //     they should keep (progress_test.go).
@@ -120,6 +121,9 @@ func TestLargeLives(t *testing.T) {
 	}
 	if explore.Fixed() && !t.Failed() && (counts[healedQuorums] == 0 || counts[retireAction] == 0 || counts[replaceMemberAction] == 0) {
 		t.Error("the lives lack a quorum that is healed alone, a bootstrap peer that is gone, or retired members")
+	}
+	if explore.Fixed() && !t.Failed() && (counts[lateMemberAction] == 0 || counts[retiredByAdvice] == 0) {
+		t.Error("the lives lack a restore without a late member, or members that an operator retires")
 	}
 	if explore.Fixed() && !t.Failed() && (counts[refusedForDisk] == 0 || counts[restartSmallAction] == 0) {
 		t.Error("the lives lack a backlog that fills a small disk, or a restart with it")

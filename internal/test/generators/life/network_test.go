@@ -37,6 +37,7 @@ type network struct {
 	clients *clients
 	isUp    atomic.Bool // all peers have been ready once
 
+	retired    []string // the IDs of the members that were replaced
 	smallDisks sync.Map // the bytes that the journal may take, by the directory of a home on a small disk
 
 	// These are for lives with mishaps.

@@ -134,6 +134,7 @@ func (w *network) applyRemedies() {
 	lastStart := slices.MaxFunc(w.peers(), func(a, b *peer) int { return a.reachableSince().Compare(b.reachableSince()) }).reachableSince()
 	for _, p := range w.admitted() {
 		p.applyAppRemedy()
+		p.retireAsAdvised()
 		if p != w.anchor() && p.needsNewLedger() {
 			w.logf("remedy: the ledger of %v is moved away", p)
 			p.stop()

@@ -142,6 +142,32 @@ func TestDroppedRequestsGoToAnotherPeer(t *testing.T) {
 	}
 }
 
+// A restarted neighbour has block 1 only in its ledger, so it answers a pull with its height.
+func TestGapThatNoPullClosesIsFetchedAtOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		announced, answer uint64
+		isPulled          bool
+		wantsRange        bool
+	}{
+		"the neighbour has the missing block": {announced: 2, answer: 2, isPulled: true, wantsRange: true},
+		"the neighbour lacks it too":          {announced: 2, answer: 0, isPulled: true},
+		"the next block is on its way":        {announced: 1, answer: 2, isPulled: true},
+		"nobody has asked for the height":     {announced: 2, answer: 2},
+	} {
+		p := open(Config{}, 0)
+		p.Receive(at(0), "a", &message.Announce{Block: blockAt(c.announced)}, nil)
+		if c.isPulled {
+			p.PullFrom(at(1), "b")
+		}
+		p.Effects()
+
+		p.Receive(at(2), "b", &message.Tip{Height: c.answer}, nil)
+		if ranges, _ := sent[*message.GetRange](p); len(ranges) > 0 != c.wantsRange {
+			t.Errorf("%s: the peer requests %+v", name, ranges)
+		}
+	}
+}
+
 // Every message that contains a neighbour's height updates the height for catch-up.
 func TestEveryMessageWithAHeightCounts(t *testing.T) {
 	const far = 3 * catchup.Gap

@@ -18,8 +18,7 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 		p.fresh.OnPull(now, from, m)
 		p.catchup.PeerTip(now, from, m.Tip)
 	case *message.Tip:
-		p.fresh.OnTip(now, from, m)
-		p.catchup.PeerTip(now, from, m.Height)
+		p.onTip(now, from, m)
 	case *message.Observe:
 		p.observe.OnObserve(now, from, m)
 	case *message.Arrivals:
@@ -57,6 +56,17 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs,
 		*message.Routes, *message.Manifest, *message.Slice, *message.GetSlices:
 		// The driver handles these messages itself.
+	}
+}
+
+// onTip passes a neighbour's height to both engines. If it shows that a pull cannot close a gap, catch-up does not wait for pulls.
+func (p *Peer) onTip(now time.Time, from wire.PeerID, m *message.Tip) {
+	needsRange := p.fresh.LeavesGapOpen(from, m)
+	p.fresh.OnTip(now, from, m)
+	p.catchup.PeerTip(now, from, m.Height)
+
+	if needsRange {
+		p.catchup.FetchGap(now)
 	}
 }
 

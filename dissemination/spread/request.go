@@ -133,7 +133,7 @@ func (q *requester) requestMissing(now time.Time, b *entry) {
 	}
 
 	comesByCatchUp := q.catchUpBrings != nil && q.catchUpBrings(b.block.Height)
-	if comesByCatchUp {
+	if comesByCatchUp || q.awaitsLowerBlocks(b) {
 		b.retry.checkAt = now.Add(pollInterval)
 		b.rescue.postpone(b.retry.checkAt)
 		return

@@ -205,6 +205,31 @@ func (c *Core) pruneBacklog() {
 	}
 }
 
+// repeatLostBacklog makes a backlog begin again at once if it has left on a connection to the leader, and that connection has ended.
+// Outside a full mesh, a restarted orderer connects to more members than it keeps. Their routes survive, so nothing else
+// would tell them of the loss (testnet/bench/rules/sparse-restart.toml).
+//
+// A new connection waits for its time-out before it is served, so a leader that flaps causes at most two copies in each.
+func (c *Core) repeatLostBacklog(now time.Time, gone *neighbour) {
+	if c.fullMesh() || !c.table.isLeader(gone.id) || !c.backlogIsUnderWay(now) {
+		return
+	}
+
+	leader := &c.table.orderers[c.table.leader]
+	if leader.isServed {
+		leader.isServed = false
+		leader.resendAt = now
+		c.backlogLostAt = now
+	}
+}
+
+// backlogPostponesRetries reports whether retries wait for a backlog. They do not after its first copy was lost: the routes are then
+// changing, and may lose the second one too.
+func (c *Core) backlogPostponesRetries(now time.Time) bool {
+	wasLost := now.Sub(c.backlogLostAt) < maxTimeout
+	return c.backlogIsUnderWay(now) && !wasLost
+}
+
 // backlogDeadline returns when feedBacklog is due without any other event; zero means never.
 func (c *Core) backlogDeadline() time.Time {
 	b := &c.backlog
@@ -215,7 +240,7 @@ func (c *Core) backlogDeadline() time.Time {
 }
 
 // backlogIsUnderWay reports whether a repair would only send a backlog a second time. That ends while any of its transactions has
-// no block maxTimeout after it first left.
+// no block maxTimeout after it first left. A narrow uplink needs this outside a full mesh too (testnet/bench/rules/sparse-backlog.toml).
 func (c *Core) backlogIsUnderWay(now time.Time) bool {
 	b := &c.backlog
 	if len(b.firstLeft) > 0 {

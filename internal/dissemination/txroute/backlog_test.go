@@ -243,6 +243,72 @@ func TestRoutedBacklogCrossesEachLinkOnce(t *testing.T) {
 	}
 }
 
+// newOriginBesideLeader returns a sparse network in which the origin a has just sent a backlog to the leader A, and can also reach it through b.
+func newOriginBesideLeader(t *testing.T, count int) (*testNet, *testPeer) {
+	n := newNet(t, "ab", "bA")
+	a := n.peers["a"]
+	for i := range count {
+		tx := testTx(i, backlogTxBytes)
+		n.submitted[tx.ID()] = n.now
+		a.own = append(a.own, tx)
+	}
+	a.isIdle = false // as after a start
+	a.PeerUp(n.now, "A", true, delay)
+	return n, a
+}
+
+// loseCopies drops what a peer sends within 50 ms, and returns the number of transactions in it.
+func (n *testNet) loseCopies(p *testPeer) (count int) {
+	for range 5 {
+		n.now = n.now.Add(10 * ms)
+		p.Tick(n.now)
+		for _, x := range p.Effects() {
+			send, _ := x.(Send)
+			if m, ok := send.Msg.(*message.Txs); ok {
+				count += len(m.Txs)
+			}
+		}
+	}
+	return count
+}
+
+func TestBacklogThatIsLostWithTheLeadersConnectionLeavesAgainAtOnce(t *testing.T) {
+	const count = 10
+	n, a := newOriginBesideLeader(t, count)
+	if sent := n.loseCopies(a); sent != count {
+		t.Fatalf("%d of %d transactions have left for the leader", sent, count)
+	}
+
+	a.PeerDown(n.now, "A")
+	n.wantCommitted(minTimeout / 2)
+}
+
+func TestRetriesResumeAfterABacklogWasLost(t *testing.T) {
+	n, a := newOriginBesideLeader(t, 10)
+	n.loseCopies(a)
+	a.PeerDown(n.now, "A")
+	n.loseCopies(a)
+
+	n.wantCommitted(maxTimeout / 2)
+}
+
+func TestFlappingLeaderRepeatsABacklogOnce(t *testing.T) {
+	const count = 10
+	n, a := newOriginBesideLeader(t, count)
+
+	sent := n.loseCopies(a)
+	for range 8 { // within one time-out
+		a.PeerDown(n.now, "A")
+		sent += n.loseCopies(a)
+		a.PeerUp(n.now, "A", true, delay)
+		sent += n.loseCopies(a)
+	}
+
+	if sent != 2*count {
+		t.Errorf("%d copies of %d transactions, want two of each", sent, count)
+	}
+}
+
 // Each named transaction is a copy, and a full pool has 100,000.
 func TestBacklogNamesPredecessorsOnlyOfWhatLeaves(t *testing.T) {
 	const count = 1000

@@ -80,7 +80,7 @@ func (c *Core) retry(now time.Time) {
 		for _, n := range c.table.neighbours {
 			n.turn = 0
 		}
-	case (chainHasGrown || usesRelays) && !c.backlogIsUnderWay(now):
+	case (chainHasGrown || usesRelays) && !c.backlogPostponesRetries(now):
 		r.count++
 		r.backOff++
 		r.inTurn = nil
@@ -110,7 +110,7 @@ func (c *Core) continueRetry(now time.Time) {
 	c.scheduleRetry(now)
 
 	bytes := message.Size(&message.Txs{Txs: c.outgoing(r.batch()...)})
-	if !c.table.isPaused() && !c.backlogIsUnderWay(now) && c.direct.spend(now, bytes) {
+	if !c.table.isPaused() && !c.backlogPostponesRetries(now) && c.direct.spend(now, bytes) {
 		c.sendRetry(c.table.leaderSet()) // it has just shown that it takes them
 	}
 }

@@ -16,7 +16,9 @@ type Figure struct {
 var (
 	BlockP50       = Figure{"the p50 of the blocks", func(r outcome.Row) outcome.Figure { return r.P50 }}
 	BlockP99       = Figure{"the p99 of the blocks", func(r outcome.Row) outcome.Figure { return r.P99 }}
+	Copies         = Figure{"the copies of the blocks", func(r outcome.Row) outcome.Figure { return r.Redundancy }}
 	OwnP50         = Figure{"the own p50", func(r outcome.Row) outcome.Figure { return r.Txs.OwnP50 }}
+	OwnP99         = Figure{"the own p99", func(r outcome.Row) outcome.Figure { return r.Txs.OwnP99 }}
 	AllP50         = Figure{"the p50 at all peers", func(r outcome.Row) outcome.Figure { return r.Txs.AllP50 }}
 	AllP99         = Figure{"the p99 at all peers", func(r outcome.Row) outcome.Figure { return r.Txs.AllP99 }}
 	CommittedBits  = Figure{"the committed bits a second", func(r outcome.Row) outcome.Figure { return r.Txs.CommittedBits }}

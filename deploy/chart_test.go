@@ -157,6 +157,21 @@ func TestChartMountsTheAPISecrets(t *testing.T) {
 	}
 }
 
+// kubectl drain refuses pods with an emptyDir. Pruning a full volume needs one, since the root file system is read-only.
+func TestChartHasLocalStorageOnlyOnRequest(t *testing.T) {
+	prepared(t)
+	plain, err := render()
+	must(t, err)
+	pruning, err := render("--set", "settings.keep=1Gi,persistence.tmp=true")
+	must(t, err)
+
+	for _, text := range []string{"name: tmp", "emptyDir", "mountPath: /tmp"} {
+		if !strings.Contains(pruning, text) || strings.Contains(plain, text) {
+			t.Errorf("want %s with persistence.tmp, and not without it", text)
+		}
+	}
+}
+
 func TestChartKeepsAsManyOrderersAsMustSign(t *testing.T) {
 	prepared(t)
 	var orderers []string

@@ -26,6 +26,7 @@ Without arguments it runs the quick steps, which need only Go and take a few min
   clients    the clients of all three languages against real peers, through faulty links
   fuzz       every fuzz target, for FUZZTIME (default 10000x: so many inputs)
   browser    the page that nodes serve, in Chromium, of a testnet under load
+  chart      the Helm chart renders what its values ask for
   package    this platform's archive, unpacked outside the checkout, commits a transaction
 
 Those need Git, a C compiler, Python with cryptography, Node, npm, micromamba, OpenSSL, OpenSSH,
@@ -48,7 +49,7 @@ HELP
 }
 
 quick=(short demo)
-rest=(format generated modules vet lint scripting race large soak clients fuzz browser package)
+rest=(format generated modules vet lint scripting race large soak clients fuzz browser chart package)
 all=("${quick[@]}" "${rest[@]}")
 
 die() {

@@ -24,7 +24,7 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      - uses: mamba-org/setup-micromamba@v2 # installs the Python linters for the step scripting
+      - uses: mamba-org/setup-micromamba@v2 # installs the Python linters for the step scripting, and Helm
         with:
           init-shell: none
       - run: .ci/run

@@ -6,7 +6,7 @@ settings: {keep: 1000000, block_timeout: 100ms, catchup: false, api_hosts: [chai
 api: {tlsSecret: tls, tokensSecret: tokens, clientCASecret: clients}
 extraArgs: [--log-level=debug]
 extraEnv: [{name: GOMEMLIMIT, value: 900MiB}]
-persistence: {size: 100Gi, storageClass: ssd}
+persistence: {size: 100Gi, storageClass: ssd, tmp: true}
 resources: {limits: {memory: 1Gi}}
 service: {type: LoadBalancer, port: 80, annotations: {a: b}}
 networkPolicy:

@@ -109,6 +109,7 @@ func stepsFor(file string) []string {
 		"web/":               "browser",
 		"scripts/demo.sh":    "demo",
 		"scripts/package.sh": "package",
+		"deploy/helm/":       "chart",
 	} {
 		if strings.HasPrefix(file, prefix) {
 			steps = append(steps, step)

@@ -17,7 +17,8 @@ func (p *goPackage) hasOwnStep() bool { return p.dir == clientSuite || p.dir == 
 
 // order has the steps by the size of their jobs, so that no large job begins late. The step format is a quick way to fail.
 var order = []string{
-	"format", "race", "short", "edited", "lint", "fuzz", "vet", "browser", "clients", "package", "demo", "generated", "modules", "scripting", "soak", "large",
+	"format", "race", "short", "edited", "lint", "fuzz", "vet", "browser", "clients", "package", "demo", "generated", "modules", "scripting", "chart",
+	"soak", "large",
 }
 
 // planner divides steps into jobs.

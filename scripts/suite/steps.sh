@@ -104,6 +104,17 @@ browser() {
 	GRAPEVINE_BROWSER=$chromium GRAPEVINE_AXE=$work/package/axe.min.js go test -vet=off -count=1 -timeout 1h ./web/browser
 }
 
+# The tests of the chart that need only Helm. The schemas of Kubernetes are left to scripts/soak.sh --deploy.
+chart() {
+	if [[ $(uname) != Linux ]] || ! command -v micromamba >/dev/null; then
+		skip 'the step chart: it needs Linux and micromamba'
+		return $skipped
+	fi
+
+	TMPDIR=$work micromamba create -qy -c conda-forge -p "$work/helm" kubernetes-helm=4.2.0 || return
+	PATH=$work/helm/bin:$PATH DEPLOY_TEST_DIR=$work go test -vet=off -count=1 -run '^TestChart' -skip '^TestChartIsValid$' ./deploy
+}
+
 package() (
 	local code=0
 	ssh-keygen -q -t ed25519 -N '' -f "$work/publisher" && echo "publisher $(cat "$work/publisher.pub")" >"$work/allowed_signers" || return

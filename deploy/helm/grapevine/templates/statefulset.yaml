@@ -102,13 +102,17 @@ spec:
           {{- end }}
           volumeMounts:
             - {name: home, mountPath: /var/lib/grapevine}
-            - {name: tmp, mountPath: /tmp} # to prune when the home's volume is full
+            {{- if .Values.persistence.tmp }}
+            - {name: tmp, mountPath: /tmp}
+            {{- end }}
             {{- range $volume, $_ := $secrets }}
             - {name: {{ $volume }}, mountPath: /api/{{ $volume }}, readOnly: true} # no subPath, so that updates arrive
             {{- end }}
       volumes:
+        {{- if .Values.persistence.tmp }}
         - name: tmp
           emptyDir: {}
+        {{- end }}
         - name: keys
           secret:
             secretName: {{ .Values.network.existingSecret | quote }}

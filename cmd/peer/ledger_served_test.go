@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -18,6 +19,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 )
 
 // liar is a node that serves the blocks of the test, valid or not.
@@ -29,6 +31,9 @@ type liar struct {
 	lost    bool     // the node finds no block by its ID
 
 	lookups *sync.WaitGroup // if not nil, a lookup by ID is answered only when this many have come
+
+	// proxy gets the lookups by ID, if it is not nil, and may pass them on.
+	proxy func(w http.ResponseWriter, r *http.Request, node http.Handler)
 }
 
 func (l *liar) GetStatus(context.Context, *connect.Request[apipb.GetStatusRequest]) (*connect.Response[apipb.GetStatusResponse], error) {
@@ -77,7 +82,12 @@ func (l *liar) GetBlock(_ context.Context, r *connect.Request[apipb.GetBlockRequ
 func (l *liar) serve(t *testing.T) string {
 	t.Helper()
 	mux := http.NewServeMux()
-	mux.Handle(apipbconnect.NewNodeHandler(l))
+	path, node := apipbconnect.NewNodeHandler(l)
+	mux.Handle(path, node)
+	if l.proxy != nil {
+		mux.HandleFunc(apipbconnect.NodeGetBlockProcedure, func(w http.ResponseWriter, r *http.Request) { l.proxy(w, r, node) })
+	}
+
 	s := httptest.NewUnstartedServer(mux)
 	s.Config.Protocols = new(http.Protocols)
 	s.Config.Protocols.SetUnencryptedHTTP2(true)
@@ -138,5 +148,79 @@ func TestVerifyServedNamesTheFirstThingWrong(t *testing.T) {
 		case c.says != "" && (err == nil || res.OK || !strings.Contains(res.Fault, c.says) || cli.ExitCode(err) != cli.ExitCheckFailed):
 			t.Errorf("%s: got %+v, %v: want a fault that says %q", name, res, err, c.says)
 		}
+	}
+}
+
+// honestLiar returns a node with a valid chain.
+func honestLiar(t *testing.T, blocks uint64) *liar {
+	key := sig.NewKey([32]byte{1})
+	g := testkit.Must((&networkDefinition{chainID: "served"}).genesis(t.Output(), key))
+	l, tip := &liar{genesis: g}, block.Tip{ID: g.ID()}
+	for nonce := range blocks {
+		txs := []*block.Tx{key.SignTx(g.ID(), block.TxFields{Nonce: nonce, Expiry: 100})}
+		b := block.New(key.SignHeader(block.Draft(g.ID(), block.Limits{}, tip, 1, key.Public(), txs)), txs)
+		l.raw, tip = append(l.raw, b.Bytes()), b.Tip()
+	}
+	return l
+}
+
+func (l *liar) verify(t *testing.T) (verifyResult, error) {
+	return verifyServed(t.Context(), credentialFlags(new(cobra.Command)), l.serve(t), func(uint64, uint64) {})
+}
+
+// The proxy holds the first lookup until it has refused another one, and refuses all that overlap.
+func TestVerifyServedPassesAProxyThatLimitsConnections(t *testing.T) {
+	for _, isLost := range []bool{false, true} {
+		var connection sync.Mutex
+		refused := make(chan struct{})
+		noteRefusal := sync.OnceFunc(func() { close(refused) })
+
+		l := honestLiar(t, 80)
+		l.lost = isLost
+		l.proxy = func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+			if !connection.TryLock() {
+				noteRefusal()
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+			<-refused
+			connection.Unlock()
+			node.ServeHTTP(w, r)
+		}
+
+		res, err := l.verify(t)
+		if isDamaged := cli.ExitCode(err) == cli.ExitCheckFailed; isDamaged != isLost || res.OK == isLost {
+			t.Errorf("lost %v: got %+v, %v", isLost, res, err)
+		}
+	}
+}
+
+func TestVerifyServedCallsNoFailedLookupDamage(t *testing.T) {
+	testkit.Slow(t)
+	for name, c := range map[string]struct {
+		status, refusals int64
+		want             int
+	}{
+		"a limit on the rate": {http.StatusTooManyRequests, 2, cli.ExitOK},
+		"no peer":             {http.StatusServiceUnavailable, 100, cli.ExitUnreachable},
+		"no credentials":      {http.StatusUnauthorized, 100, cli.ExitRefused},
+		"no such route":       {http.StatusNotFound, 100, cli.ExitFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var requests atomic.Int64
+			l := honestLiar(t, 1)
+			l.proxy = func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+				if requests.Add(1) <= c.refusals {
+					w.WriteHeader(int(c.status))
+					return
+				}
+				node.ServeHTTP(w, r)
+			}
+
+			if res, err := l.verify(t); cli.ExitCode(err) != c.want || res.Fault != "" {
+				t.Errorf("got %+v, %v and the exit code %d, want %d", res, err, cli.ExitCode(err), c.want)
+			}
+		})
 	}
 }

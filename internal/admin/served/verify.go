@@ -1,10 +1,10 @@
 package served
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"grapevine/api"
 	"grapevine/api/apipb"
@@ -20,7 +20,7 @@ func Verify(ctx context.Context, client *api.Client, s *apipb.GetStatusResponse,
 	ctx, cancel := context.WithCancel(ctx) // ends the lookups after a fault
 	defer cancel()
 
-	v := verifier{client: client, progress: progress, state: chain.New(first)}
+	v := verifier{client: client, progress: progress, state: chain.New(first), width: maxLookups}
 	err := v.run(ctx, s)
 	return v.res, err
 }
@@ -31,11 +31,22 @@ type verifier struct {
 	progress func(height, tip uint64)
 	state    *chain.State // after the last verified block
 	res      archive.Verified
-	lookups  []chan error // the outcomes of the lookups that are under way, oldest first
+	lookups  []*lookup // those that are under way, oldest first
+	width    int       // how many of them there may be
+}
+
+// lookup is a request for a block by its ID.
+type lookup struct {
+	block block.Tip
+	done  chan struct{}
+	err   error // set before done is closed
 }
 
 // maxLookups is the number of blocks that are looked up at a time, so that a distant node does not cost a round trip for each.
 const maxLookups = 32
+
+// limitPause is how long a proxy that limits the rate of requests gets to forget a burst of lookups.
+const limitPause = time.Second
 
 func (v *verifier) run(ctx context.Context, s *apipb.GetStatusResponse) error {
 	if s.Base > 1 { // the node lacks the blocks below
@@ -52,14 +63,16 @@ func (v *verifier) run(ctx context.Context, s *apipb.GetStatusResponse) error {
 			return err
 		}
 		if err := v.check(ctx, served); err != nil {
-			earlierFault := v.awaitLookups(0)
-			return cmp.Or(earlierFault, errkind.Invalidf("height %d: %w", v.state.Tip.Height+1, err))
+			if earlier := v.awaitLookups(ctx, 0); isFault(earlier) {
+				return earlier
+			}
+			return errkind.Invalidf("height %d: %w", v.state.Tip.Height+1, err)
 		}
 		v.progress(v.state.Tip.Height, s.Height)
 		if v.state.Tip.Height == s.Height {
-			return v.awaitLookups(0)
+			return v.awaitLookups(ctx, 0)
 		}
-		if err := v.awaitLookups(maxLookups - 1); err != nil {
+		if err := v.awaitLookups(ctx, v.width-1); err != nil {
 			return err
 		}
 	}
@@ -108,9 +121,12 @@ func (v *verifier) check(ctx context.Context, served *apipb.Block) error {
 		return err
 	}
 
-	outcome := make(chan error, 1)
-	go func() { outcome <- lookUp(ctx, v.client, next.Tip) }()
-	v.lookups = append(v.lookups, outcome)
+	l := &lookup{block: next.Tip, done: make(chan struct{})}
+	v.lookups = append(v.lookups, l)
+	go func() {
+		defer close(l.done)
+		l.err = lookUp(ctx, v.client, l.block)
+	}()
 
 	v.state = next
 	v.res.Tip = next.Tip
@@ -121,20 +137,56 @@ func (v *verifier) check(ctx context.Context, served *apipb.Block) error {
 }
 
 // awaitLookups waits until at most a number of lookups are left, and returns the first error.
-func (v *verifier) awaitLookups(left int) error {
+func (v *verifier) awaitLookups(ctx context.Context, left int) error {
 	for ; len(v.lookups) > left; v.lookups = v.lookups[1:] {
-		if err := <-v.lookups[0]; err != nil {
+		oldest := v.lookups[0]
+		<-oldest.done
+
+		err := oldest.err
+		if isInconclusive(err) {
+			err = v.repeatAlone(ctx, oldest.block)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// lookUp checks that a node finds a block by its ID.
+// repeatAlone looks a block up again when the other lookups have ended, since a proxy may limit their number or their rate. Later blocks
+// are looked up one at a time.
+func (v *verifier) repeatAlone(ctx context.Context, b block.Tip) error {
+	v.width = 1
+	for _, other := range v.lookups {
+		<-other.done
+	}
+
+	err := lookUp(ctx, v.client, b)
+	if !isInconclusive(err) {
+		return err
+	}
+
+	select {
+	case <-ctx.Done():
+		return err
+	case <-time.After(limitPause):
+		return lookUp(ctx, v.client, b)
+	}
+}
+
+func isFault(err error) bool { return errors.Is(err, errkind.ErrInvalid) }
+
+// isInconclusive reports whether a lookup has failed without saying anything about the chain.
+func isInconclusive(err error) bool { return err != nil && !isFault(err) }
+
+// lookUp checks that a node finds a block by its ID. Only a block that is missing or at another height is a fault.
 func lookUp(ctx context.Context, client *api.Client, b block.Tip) error {
 	found, err := client.Block(ctx, &apipb.GetBlockRequest{Id: b.ID.String(), Txs: api.TxsNone})
-	if err != nil {
+	if api.NotFound(err) {
 		return errkind.Invalidf("height %d: looking the block up by its ID: %w", b.Height, err)
+	}
+	if err != nil {
+		return fmt.Errorf("height %d: looking the block up by its ID: %w", b.Height, err)
 	}
 	if found.Header.GetHeight() != b.Height {
 		return errkind.Invalidf("height %d: the node finds the block's ID at height %d", b.Height, found.Header.GetHeight())

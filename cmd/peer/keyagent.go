@@ -36,7 +36,7 @@ func (s *settings) agentOf(home string, key sig.Key, name string) (*sshagent.Age
 
 // useAgent lets a node sign through its agent, if it has one. It returns when the agent signs, or ctx is done. If the agent fails later,
 // the node logs why, and the process exits.
-func (s *settings) useAgent(ctx context.Context, cfg *node.Config, supervisor *systemd.Notifier, flushLog func()) error {
+func (s *settings) useAgent(ctx context.Context, cfg *node.Config, supervisor *systemd.Notifier, flushLog func(failure error)) error {
 	agent, err := s.agentOf(cfg.Dir, cfg.Key, filepath.Join(cfg.Dir, keyFile))
 	if agent == nil {
 		return err
@@ -46,7 +46,7 @@ func (s *settings) useAgent(ctx context.Context, cfg *node.Config, supervisor *s
 	through := &sshagent.Signer{Attempt: agent.Sign, Fail: func(err error) {
 		log.Error("the key's agent does not sign, and the node ends", "err", err, "after", sshagent.Patience,
 			"remedy", "restart the agent, add the key with ssh-add, and start the peer")
-		flushLog()
+		flushLog(err)
 		os.Exit(cli.ExitFailed)
 	}}
 	cfg.Key = sig.Key(signer.External(agent.Public, through.Sign))

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -126,7 +128,7 @@ func (r *narrowReader) Write(text []byte) (int, error) {
 	return r.Buffer.Write(text)
 }
 
-func TestSlowReaderGetsTheEndOfTheLog(t *testing.T) {
+func TestSlowReaderGetsTheEndOfTheLogAfterAFailure(t *testing.T) {
 	for _, lines := range []int{5, 500, 2000} {
 		synctest.Test(t, func(t *testing.T) {
 			var reader narrowReader
@@ -152,6 +154,44 @@ func TestSlowReaderGetsTheEndOfTheLog(t *testing.T) {
 			}
 		})
 	}
+}
+
+// logAndEnd writes 200 lines of 1 kB to the log of peer start. It returns how long the log then takes to end.
+func logAndEnd(reader io.Writer, failure error) time.Duration {
+	defer log.SetFlags(log.Flags())
+	defer log.SetOutput(log.Writer())
+	logger, flush := defaultSettings().openLog(reader, new(slog.LevelVar))
+	for range 200 {
+		logger.Info(strings.Repeat("x", 1000))
+	}
+
+	begun := time.Now()
+	flush(failure)
+	return time.Since(begun)
+}
+
+func TestOnlyACleanStopWaitsForAReaderThatKeepsReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reader narrowReader
+		logAndEnd(&reader, nil)
+		if lines := strings.Count(reader.String(), "x\n"); lines != 200 {
+			t.Errorf("a clean stop delivers %d of 200 lines", lines)
+		}
+
+		if took := logAndEnd(new(narrowReader), errors.New("disk")); took > 3*logTimeout {
+			t.Errorf("a failure waits for %v", took)
+		}
+	})
+}
+
+func TestHungReaderDoesNotHoldACleanStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reader := &logReader{free: make(chan struct{})}
+		defer close(reader.free)
+		if took := logAndEnd(reader, nil); took > 3*time.Second {
+			t.Errorf("the stop waits for %v", took)
+		}
+	})
 }
 
 var lostLines = regexp.MustCompile(`"log lines lost" lines=(\d+)`)

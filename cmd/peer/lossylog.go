@@ -11,6 +11,8 @@ import (
 const (
 	// logTimeout is the longest wait for the log's reader. It is a guess: even with a busy disk, a write should take less.
 	logTimeout = time.Second
+	// logStallTimeout is how long a clean stop waits for one write. A pipe takes the next one only when its reader has freed a whole page.
+	logStallTimeout = 3 * logTimeout
 	// logWaitShare bounds all waits together: in the long run they take one part in so many of the time.
 	logWaitShare = 50
 	// maxQueuedLog bounds the bytes that wait for a slow reader: some thousand lines.
@@ -24,18 +26,21 @@ const (
 // the last lines say why a peer has ended. So are those whose write fails. A notice in their place counts them.
 type lossyLog struct {
 	out    io.Writer
-	format string // of notices
+	format string        // of notices
+	wrote  chan struct{} // has a value if a write has ended since the last receive
 
 	mu        sync.Mutex
 	queue     [][]byte      // lines that the writing goroutine has not taken yet
 	size      int           // bytes in queue
 	lost      int           // number of lost lines that no notice has reported yet
 	drained   chan struct{} // closed when that goroutine ends; nil: none runs
-	hasEnded  bool          // flush was called
+	hasEnded  bool          // end was called
 	waitsPaid time.Time     // when the waits so far will be within logWaitShare
 }
 
-func newLossyLog(out io.Writer, format string) *lossyLog { return &lossyLog{out: out, format: format} }
+func newLossyLog(out io.Writer, format string) *lossyLog {
+	return &lossyLog{out: out, format: format, wrote: make(chan struct{}, 1)}
+}
 
 // Write implements io.Writer. It never fails, since an error could not be logged either.
 func (l *lossyLog) Write(line []byte) (int, error) {
@@ -121,18 +126,46 @@ func (l *lossyLog) drain() {
 		} else {
 			l.lost += lines
 		}
+
+		select {
+		case l.wrote <- struct{}{}:
+		default:
+		}
 	}
 	close(l.drained)
 	l.drained = nil
 }
 
-// flush ends the log. If the reader does not take all lines within logTimeout, it gets only the last ones, so that it delays neither
-// a stop nor a crash.
-func (l *lossyLog) flush() {
+// end makes the log take no more lines. It returns a channel that is closed when the queue is written, or nil if it is already.
+func (l *lossyLog) end() <-chan struct{} {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.hasEnded = true
-	drained := l.drained
-	l.mu.Unlock()
+	return l.drained
+}
+
+// flushAll ends the log at a clean stop. It waits as long as the reader keeps reading.
+func (l *lossyLog) flushAll() {
+	drained := l.end()
+	if drained == nil {
+		return
+	}
+
+	for {
+		select {
+		case <-l.wrote:
+		case <-drained:
+			return
+		case <-time.After(logStallTimeout):
+			return
+		}
+	}
+}
+
+// flush ends the log after a failure. If the reader does not take all lines within logTimeout, it gets only the last ones, so that it
+// does not delay the restart.
+func (l *lossyLog) flush() {
+	drained := l.end()
 	if drained == nil {
 		return
 	}

@@ -46,6 +46,9 @@ func (f *streamFlags) beginningAt(from failover.Cursor) (failover.Stream, error)
 	if err := cmp.Or(sinceErr, untilErr); err != nil {
 		return failover.Stream{}, err
 	}
+	if isLocalTime(f.since, now) || isLocalTime(f.until, now) {
+		cli.WarnOfTimeZone(f.cmd)
+	}
 	if !until.IsZero() && !since.Before(until) {
 		return failover.Stream{}, cli.Usagef("--since %q is not before --until %q: a day stands for its beginning", f.since, f.until)
 	}
@@ -73,6 +76,13 @@ func (f *streamFlags) timeFlag(name, text string, now time.Time) (time.Time, err
 		return t, cli.Usagef("--%s %q: %w", name, text, err)
 	}
 	return t, nil
+}
+
+// isLocalTime reports whether the meaning of a text depends on the time zone, as that of "today" does, and that of "now" does not.
+func isLocalTime(text string, now time.Time) bool {
+	inUTC, _ := amount.ParseTime(text, now.UTC()) // an invalid text gives zero in both zones
+	further, _ := amount.ParseTime(text, now.In(time.FixedZone("", 3600)))
+	return !inUTC.Equal(further)
 }
 
 // streamOutcome returns the error of a command whose stream has ended with err, which may be nil.

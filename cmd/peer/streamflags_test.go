@@ -77,13 +77,33 @@ func TestInterruptedRangeIsNoSuccess(t *testing.T) {
 	}
 }
 
+// warnsOfTimeZone runs a command line with a value of TZ.
+func warnsOfTimeZone(t *testing.T, zone, line string) bool {
+	cmd := program.Command(t, strings.Fields(line)...)
+	cmd.Env = append(os.Environ(), "TZ="+zone)
+	return strings.Contains(clitest.Run(t, cmd).Err, "names no time zone")
+}
+
+// emptyRange ends a command that reads a stream before its first request.
+const emptyRange = " --until 2001-01-01T00:00:00Z"
+
 func TestTimeZoneIsLoadedOrNamedAsUnknown(t *testing.T) {
 	for zone, isKnown := range map[string]bool{"": true, "UTC0": true, ":America/New_York": true, "America/NewYork": false, "CET-1CEST,M3.5.0": false} {
-		cmd := program.Command(t, "version")
-		cmd.Env = append(os.Environ(), "TZ="+zone)
-		said := clitest.Run(t, cmd).Want(t, cli.ExitOK).Err
-		if strings.Contains(said, "names no time zone") == isKnown {
-			t.Errorf("with TZ=%s the program says %q", zone, said)
+		if warnsOfTimeZone(t, zone, "tx watch --since today"+emptyRange) == isKnown {
+			t.Errorf("TZ=%s: want a warning: %v", zone, !isKnown)
+		}
+	}
+}
+
+func TestOnlyCommandsThatReadALocalTimeWarnOfTheZone(t *testing.T) {
+	for line, want := range map[string]bool{
+		"version -o json":                         false,
+		"tx watch --since 5m" + emptyRange:        false,
+		"block watch --since 14:30" + emptyRange:  true,
+		"tx watch --since now --until 2001-01-01": true,
+	} {
+		if warnsOfTimeZone(t, "CST-8", line) != want {
+			t.Errorf("peer %s: want a warning: %v", line, want)
 		}
 	}
 }

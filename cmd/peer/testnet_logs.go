@@ -51,6 +51,9 @@ lines are JSON, in DIR/peer-0/peer.log and so on.`,
 		if cfg.App && cfg.Filter != (logwatch.Filter{}) {
 			return cli.Usagef("--app: the applications' output has no known format, so --height, --since, --until and --events cannot select its lines")
 		}
+		if cmd.Flags().Changed("since") || cmd.Flags().Changed("until") {
+			cli.WarnOfTimeZone(cmd)
+		}
 		if err := cfg.Filter.Check(); err != nil {
 			return cli.Usagef("%w", err)
 		}

@@ -115,7 +115,6 @@ func execute(ctx context.Context, root *cobra.Command, args []string, report []f
 		parsed = true
 		warnOfOverridden(cmd, args)
 		warnOfAmbiguous(cmd, args)
-		warnOfTimeZone(cmd)
 		return nil
 	}
 	root.SetArgs(args)

@@ -21,12 +21,9 @@ func CheckTimeZone() error {
 	return fmt.Errorf("TZ is %q, which names no time zone, so times are in UTC: want a name such as America/New_York", name)
 }
 
-// LogsItself is the key of an annotation for a command whose standard error is a log. It has to call CheckTimeZone itself.
-const LogsItself = "logs itself"
-
-func warnOfTimeZone(cmd *cobra.Command) {
-	_, logsItself := cmd.Annotations[LogsItself]
-	if err := CheckTimeZone(); err != nil && !logsItself {
+// WarnOfTimeZone prints the error of CheckTimeZone. Only a command that reads a local time calls it, since scripts may parse the output of others.
+func WarnOfTimeZone(cmd *cobra.Command) {
+	if err := CheckTimeZone(); err != nil {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", err)
 	}
 }

@@ -5,12 +5,17 @@ import (
 	"time"
 )
 
-// withStallTimeout returns a context that ends with a cause once progress has not been called for some time.
-func withStallTimeout(ctx context.Context, timeout time.Duration, cause error) (_ context.Context, progress, cancel func()) {
+// limitWait returns a context that ends with a cause after --timeout. A call of progress restarts the default, so that a long import
+// needs no flag. It does not restart a limit that the user has given.
+func (s submission) limitWait(ctx context.Context, cause error) (_ context.Context, progress, cancel func()) {
 	ctx, end := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(timeout, func() { end(cause) })
+	timer := time.AfterFunc(*s.timeout, func() { end(cause) })
 
-	progress = func() { timer.Reset(timeout) }
+	progress = func() {
+		if !s.isTimeoutGiven {
+			timer.Reset(*s.timeout)
+		}
+	}
 	cancel = func() {
 		timer.Stop()
 		end(nil)

@@ -40,7 +40,8 @@ type submission struct {
 	timeout *time.Duration
 	out     *cli.Output
 
-	resumes bool // the lines after one that was given up are still submitted
+	resumes        bool // the lines after one that was given up are still submitted
+	isTimeoutGiven bool // timeout is not the default
 }
 
 func txSubmitCommand() *cobra.Command {
@@ -96,7 +97,7 @@ file: do not submit its input again.`,
 		rejects: rejectsFlag(cmd),
 		keyPath: keyFlag(cmd),
 		wait:    cmd.Flags().Bool("wait", false, "wait until all transactions are in blocks"),
-		timeout: cmd.Flags().Duration("timeout", time.Minute, "time limit for --wait without a further commit, and for retries while the peer's pool is full or, with an open pipe, no peer answers"),
+		timeout: cmd.Flags().Duration("timeout", time.Minute, "time limit for --wait, and for retries while the peer's pool is full or, with an open pipe, no peer answers; only the default restarts at each commit"),
 		out:     cli.OutputFlag(cmd),
 	}
 	cmd.Flags().BoolVar(&s.from.signed, "signed", false, "the input is the output of peer tx sign: submit it as it is")
@@ -158,6 +159,8 @@ func (t submittedTx) failed() bool { return t.Status == api.StatusRefused || t.E
 func (t submittedTx) inDoubt() bool { return t.Status == statusUnanswered || t.Dropped }
 
 func (s submission) run(cmd *cobra.Command, args []string) error {
+	s.isTimeoutGiven = cmd.Flags().Changed("timeout")
+
 	ctx := cmd.Context()
 	peers, err := s.at.dial()
 	if err != nil {
@@ -362,7 +365,7 @@ func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line traffic.Line, i
 // await waits until every transaction that was not refused is in a block, or has expired.
 func (s submission) await(ctx context.Context, peers *failover.Peers, res *submitResult) error {
 	timeoutErr := cli.TimedOut(fmt.Errorf("in no block after %s (--timeout); peer tx get shows its current status", *s.timeout))
-	ctx, progress, cancel := withStallTimeout(ctx, *s.timeout, timeoutErr)
+	ctx, progress, cancel := s.limitWait(ctx, timeoutErr)
 	defer cancel()
 	bar := cli.NewProgress("waiting for blocks")
 	defer bar.End()

@@ -42,7 +42,7 @@ func (r *txResult) text() string {
 
 // awaitResults waits for the application's results of the committed transactions.
 func (s submission) awaitResults(ctx context.Context, peers *failover.Peers, res *submitResult) error {
-	ctx, progress, cancel := withStallTimeout(ctx, *s.timeout, cli.TimedOut(fmt.Errorf("not executed after %s (--timeout)", *s.timeout)))
+	ctx, progress, cancel := s.limitWait(ctx, cli.TimedOut(fmt.Errorf("not executed after %s (--timeout)", *s.timeout)))
 	defer cancel()
 	var height uint64
 	var ofBlock []*apipb.TxResult

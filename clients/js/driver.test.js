@@ -49,6 +49,32 @@ class Subclass extends grapevine.Client {
   }
 }
 
+/** Relies on getting options, and reads the payload only after a pause. */
+class Pausing extends grapevine.Client {
+  /** @param {any} payload @param {Json} options */
+  async sign(payload, options) {
+    await Promise.resolve();
+    options.isSigned = true;
+    return super.sign(`${payload.text ?? text(payload)}${payload.suffix ?? " signed"}`, options);
+  }
+
+  /** @param {Uint8Array} tx @param {Json} options */
+  async commit(tx, options) {
+    options.signal?.throwIfAborted();
+    if (!options.isSigned) throw new Error("commit has got other options than sign");
+    return super.commit(tx, options);
+  }
+}
+
+/** Bytes with a field, whose constructor takes no length. */
+class Message extends Uint8Array {
+  /** @param {string} body @param {string} suffix */
+  constructor(body, suffix) {
+    super(Buffer.from(body));
+    this.suffix = suffix;
+  }
+}
+
 /** Submits a payload in some form, and then changes all that sign reads. @param {Subclass} client @param {string} kind @param {string} payload */
 async function submitAs(client, kind, payload) {
   if (kind === "list") return (await client.submitAll([payload]))[0];
@@ -56,10 +82,11 @@ async function submitAs(client, kind, payload) {
   const blocker = new AbortController();
   if (kind.endsWith("behind a full window")) client.commit(new Uint8Array(16 << 20), { signal: blocker.signal }).catch(() => {});
 
-  const values = { text: payload, buffer: Buffer.from(payload), object: { text: payload } };
+  const values = { text: payload, buffer: Buffer.from(payload), object: { text: payload }, message: new Message(payload, " tagged") };
   const receipt = client.submit(/** @type {Json} */ (values)[kind.split(" ")[0]]);
   values.buffer.fill(0);
-  values.object.text = "changed";
+  values.message.fill(0);
+  if (client instanceof Subclass) values.object.text = "changed"; // no release has copied objects
   client.suffix = " signed later";
 
   blocker.abort();
@@ -79,7 +106,7 @@ const calls = {
     controllers.set(client, new AbortController());
     setMaxListeners(0, controllers.get(client).signal);
     const cas = typeof ca === "object" ? Object.fromEntries(Object.entries(ca).map(([address, path]) => [address, read(path)])) : ca && read(ca);
-    const Class = subclass ? Subclass : grapevine.Client;
+    const Class = { encoding: Subclass, pausing: Pausing }[subclass] ?? grapevine.Client;
     clients.set(client, new Class(peers, { ...others, key: await grapevine.importKey(read(key)), ca: cas, patience: patience && 1000 * patience }));
   },
   cancel: async ({ client }) => controllers.get(client).abort(new grapevine.Expired("the transaction has expired")),

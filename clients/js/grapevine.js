@@ -101,23 +101,23 @@ export class Client {
   }
 
   /**
-   * A subclass may override sign, so that gets the arguments as they are, and before the caller can change them. Only bytes wait for room
-   * in the window first, as a copy, so that the wait costs no lifetime.
+   * A subclass may override sign, so that gets the payload in its own class, and at once if the window has room. Bytes are copied first, since
+   * the caller may reuse its buffer. Only they wait for room before they are signed, so that the wait costs no lifetime.
    * @param {Bytes} payload @param {Abortable} [options]
    */
   async submit(payload, options) {
+    const optionsFor = optionsByMethod(options);
     const isBytes = typeof payload === "string" || payload instanceof Uint8Array;
-    if (!isBytes) return this.commit(await this.sign(payload, options), options);
+    if (!isBytes) return this.commit(await this.sign(payload, optionsFor(this.sign)), optionsFor(this.commit));
 
-    const slot = new Slot([txOverhead + sizeOf(payload)]);
+    const copy = copyOf(payload);
+    const slot = new Slot([txOverhead + sizeOf(copy)]);
     const entry = this.#enter(slot, options?.signal);
-    if (!slot.hasRoom) {
-      payload = copyOf(payload);
-      await entry;
-    }
+    if (!slot.hasRoom) await entry;
 
     try {
-      return await this.#handToCommit(await this.sign(payload, options), slot, options);
+      const tx = await this.sign(copy, optionsFor(this.sign));
+      return await this.#handToCommit(tx, slot, optionsFor(this.commit));
     } finally {
       this.#peers.window.leave(slot);
     }
@@ -403,9 +403,29 @@ function bytesOf(bytes) {
   throw new TypeError("want a string or a Uint8Array: encode an object with JSON.stringify");
 }
 
-/** Returns a copy of the same class, such as Buffer, whose own method slice would not copy. @param {Bytes} bytes @returns {Bytes} */
+/**
+ * Returns a copy of the same class, such as Buffer. It calls no constructor, which may take other arguments than that of Uint8Array.
+ * @param {Bytes} bytes @returns {Bytes}
+ */
 function copyOf(bytes) {
-  return typeof bytes === "string" ? bytes : Uint8Array.prototype.slice.call(bytes);
+  if (typeof bytes === "string") return bytes;
+  const copy = Object.setPrototypeOf(new Uint8Array(bytes), Object.getPrototypeOf(bytes));
+
+  const isBuiltIn = ["Uint8Array", "Buffer"].includes(bytes.constructor.name);
+  return isBuiltIn ? copy : Object.assign(copy, bytes); // copies the fields of the program's class, but also visits each byte
+}
+
+/**
+ * Returns a function that gives the options for a method, which a subclass may have overridden. If the caller has given none, a method with a
+ * default for them keeps it, and the others share an empty object.
+ * @param {Abortable} [given] @returns {(method: Function) => Abortable | undefined}
+ */
+function optionsByMethod(given) {
+  const empty = {};
+  return (method) => {
+    const hasDefault = method.length === 1; // the length counts the parameters before the first default
+    return hasDefault ? given : given ?? empty;
+  };
 }
 
 /** @param {Bytes} bytes */

@@ -43,8 +43,8 @@ type request struct {
 	// Seconds is by how much skip advances the clock of all clients in JavaScript or Python. For fork, which submits in a child
 	// of Python, it is the child's time limit.
 	Seconds float64 `json:"seconds"`
-	// Subclass makes new create a client that overrides sign, in JavaScript or Python.
-	Subclass bool `json:"subclass"`
+	// Subclass makes new create a client that overrides sign: "encoding" in JavaScript or Python, or "pausing" in JavaScript.
+	Subclass string `json:"subclass"`
 	// Kind is the form in which submit-as gives Payload to such a client.
 	Kind string `json:"kind"`
 	// Payloads are for submit-all.

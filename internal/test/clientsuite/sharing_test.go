@@ -34,10 +34,10 @@ type submitter struct {
 	uploaded sync.Map // its transactions, by the text of their IDs
 
 	// For connect:
-	patience   float64 // in seconds; 0: the default
-	isOld      bool    // the status is that of release 0.7.0
-	isSubclass bool    // the client is of the driver's subclass
-	onStatus   func()  // called before a request for the status is passed on; may be nil
+	patience float64 // in seconds; 0: the default
+	isOld    bool    // the status is that of release 0.7.0
+	subclass string  // as in request
+	onStatus func()  // called before a request for the status is passed on; may be nil
 }
 
 func (s *submitter) connect(intercept interceptor) {
@@ -61,7 +61,7 @@ func (s *submitter) connect(intercept interceptor) {
 	})
 
 	options := testkit.Must(json.Marshal(map[string]any{"key": s.world.path("client.key"), "patience": cmp.Or(s.patience, 60)}))
-	s.call(request{Call: "new", Peers: []string{server.Listener.Addr().String()}, Options: options, Slack: hang.Seconds(), Subclass: s.isSubclass})
+	s.call(request{Call: "new", Peers: []string{server.Listener.Addr().String()}, Options: options, Slack: hang.Seconds(), Subclass: s.subclass})
 }
 
 // peek returns a submission, whose body remains readable.

@@ -144,7 +144,7 @@ debian() {
 # bom_tool fetches the tool that scripts/package.sh runs when a playbook builds the package, which is without a network.
 bom_tool() {
 	say 'fetching the tool for bills of materials'
-	CGO_ENABLED=0 go run -trimpath "$(sed -n 's/^bom_tool=//p' scripts/package.sh)" version >/dev/null
+	CGO_ENABLED=0 packaging/bom.sh version >/dev/null
 }
 
 engine=()

@@ -6,7 +6,6 @@ here=$PWD
 cd "$(dirname "$0")/.."
 
 targets=(linux-amd64 linux-arm64 macos-amd64 macos-arm64)
-bom_tool=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 
 usage() {
 	cat <<'HELP'
@@ -246,7 +245,7 @@ bills() {
 	local program name
 	for program in peer lab; do
 		name=grapevine-$version-$1-$program.cdx.json
-		go run -trimpath "$bom_tool" bin -json -std -noserial -notimestamp -version "$version" -output "$work/made/$name" "$work/$1/$program"
+		packaging/bom.sh bin -json -std -noserial -notimestamp -version "$version" -output "$work/made/$name" "$work/$1/$program"
 		made+=("$name")
 	done
 }

@@ -1,6 +1,11 @@
 package main
 
 import (
+	"archive/zip"
+	"bytes"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +15,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/test/testkit"
 )
 
 // Packages depend on the commit only. Their version is that of the last tag, or the commit's time. Debian's tools sort later
@@ -74,4 +80,44 @@ func TestPackagesAreOfACommit(t *testing.T) {
 			t.Errorf("%s is no upgrade of %s: %v", later, versions[i], err)
 		}
 	}
+}
+
+// A module of the tool's name and version stands in for it.
+func TestCachedToolForBillsOfMaterialsRunsOffline(t *testing.T) {
+	testkit.Slow(t)
+	const script, module = "../../packaging/bom.sh", "github.com/CycloneDX/cyclonedx-gomod"
+	version := regexp.MustCompile(`@(v[0-9.]+)`).FindStringSubmatch(clitest.Read(t, script))[1]
+
+	var zipped bytes.Buffer
+	archive := zip.NewWriter(&zipped)
+	source := testkit.Must(archive.Create(module + "@" + version + "/cmd/cyclonedx-gomod/main.go"))
+	io.WriteString(source, `package main; func main() { println("a bill") }`)
+	testkit.NoError(t, archive.Close())
+
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		content, exists := map[string]string{
+			"list":            version,
+			version + ".info": `{"Version": "` + version + `"}`,
+			version + ".mod":  "module " + module,
+			version + ".zip":  zipped.String(),
+		}[strings.TrimPrefix(r.URL.Path, "/github.com/!cyclone!d!x/cyclonedx-gomod/@v/")]
+		if !exists {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		io.WriteString(w, content)
+	}))
+	defer proxy.Close()
+
+	cache := t.TempDir()
+	run := func(proxy string) {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), script)
+		cmd.Env = append(os.Environ(), "GOMODCACHE="+cache, "GOPROXY="+proxy, "GOSUMDB=off", "GOFLAGS=-modcacherw")
+		clitest.Run(t, cmd).Want(t, cli.ExitOK, "a bill")
+	}
+	run(proxy.URL)
+	run("off")
+
+	proxy.Close()
+	run(proxy.URL)
 }

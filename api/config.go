@@ -100,8 +100,8 @@ type Config struct {
 	Note func() string
 	// Gatherer has the metrics for /metrics. Nil means no metrics.
 	Gatherer prometheus.Gatherer
-	// OnRefusal is called with Connect's code for each request that is refused for its credentials, host or origin, or as one
-	// stream too many. Optional.
+	// OnRefusal is called with Connect's code for each request that is refused for its credentials, host or origin, and with
+	// "too_many_streams" for each stream beyond the limit. Optional.
 	OnRefusal func(code string)
 	// OnOverload is called for each submission that has waited long for the processor. Optional.
 	OnOverload func()

@@ -223,7 +223,7 @@ func (s *Server) openStream(ctx context.Context) (done func(), err error) {
 		return l.release, nil
 	}
 	l.release()
-	s.cfg.OnRefusal(connect.CodeResourceExhausted.String())
+	s.cfg.OnRefusal("too_many_streams")
 	return nil, connect.NewError(connect.CodeResourceExhausted, fmt.Errorf(
 		"too many open streams: the maximum is %d in total, and %d from one address: close one first", s.streams.size, l.source.size))
 }

@@ -221,8 +221,8 @@ func TestStreamsAreCounted(t *testing.T) {
 	w.server.streams.total.TryAcquire(maxStreams)
 	status, body := w.get("/v1/blocks")
 	w.want("one too many", status, body, http.StatusTooManyRequests, "too many open streams: the maximum is 128")
-	if len(refusals) != 1 || <-refusals != "resource_exhausted" {
-		t.Error("the refusal is not counted")
+	if len(refusals) != 1 || <-refusals != "too_many_streams" {
+		t.Error("the refusal is not counted under its own code")
 	}
 	w.server.streams.total.Release(1)
 	w.lines("/v1/blocks")

@@ -37,9 +37,9 @@ func (n *Node) addMetrics() error {
 			func(s mempool.Stats) float64 { return s.Waited.Seconds() }),
 	)
 	n.apiRefusals = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "grapevine_api_refusals_total", Help: "API requests refused for their credentials, host or origin, or by the limit on streams, by code: unauthenticated, permission_denied, resource_exhausted for guessing and streams, unavailable.",
+		Name: "grapevine_api_refusals_total", Help: "API requests refused for their credentials, host or origin, or by the limit on streams, by code: unauthenticated, permission_denied, resource_exhausted for guessing, too_many_streams, unavailable.",
 	}, []string{"code"})
-	for _, code := range []string{"unauthenticated", "permission_denied", "resource_exhausted", "unavailable"} {
+	for _, code := range []string{"unauthenticated", "permission_denied", "resource_exhausted", "too_many_streams", "unavailable"} {
 		n.apiRefusals.WithLabelValues(code)
 	}
 	n.metrics.MustRegister(n.monitor, n.apiRefusals, n.certificateMetric(), throughputMetrics(n.throughput))

@@ -65,7 +65,7 @@ func (r *drawnRun) stories() (stories []story.Story) {
 				"is the producer, or says so, but not both": (p.Via == arrival.Own) != (p.Peer == h.producer),
 				"has the wrong membership":                  isTooEarly && p.Member || isLateEnough && !p.Member,
 				"is blamed wrongly":                         p.Missed && (isPushed || !p.Member || s.Push == nil || !*s.Push),
-				"lacks the block":                           !p.Reached,
+				"lacks the block":                           !p.Reached && p.Unknown != "snapshot",
 				"lacks its times":                           !hasBothTimes && p.Unknown != "snapshot",
 			} {
 				if isFaulty {
@@ -150,6 +150,7 @@ type shownBlock struct {
 	Peers        []shownPart
 	Times        []float64
 	Cells        map[string]string
+	Reach        struct{ On, Of int }
 }
 
 type shownPart struct {
@@ -245,6 +246,11 @@ func (r *drawnRun) checkReplay(runner pageRunner, stories []story.Story) {
 
 	for _, s := range stories {
 		b := page.Blocks[s.Height]
+		members := len(slices.DeleteFunc(slices.Clone(s.Peers), func(p story.Peer) bool { return !p.Member }))
+		if b.Reach.On != members || b.Reach.Of != members {
+			r.t.Errorf("block %d: the replay counts %+v, the story %d members", s.Height, b.Reach, members)
+		}
+
 		for _, p := range s.Peers {
 			part := b.partOf(names[p.Peer])
 			if part.WasMember == nil || (part.FinalMs == nil) != (p.Accepted == nil) {

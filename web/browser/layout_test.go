@@ -40,8 +40,8 @@ func TestLayout(t *testing.T) {
 
 	resize(1280)
 	p.await(t, `(() => {
-		const [application, blocks, peers] = ["application", "blocks", "peers"].map(id => document.getElementById(id));
+		const [application, blocks] = ["application", "blocks"].map(id => document.getElementById(id));
 		application.hidden = false; // until the page is drawn again
-		return Math.abs(peers.getBoundingClientRect().top - application.getBoundingClientRect().bottom) < 20 && getComputedStyle(application).border === getComputedStyle(blocks).border;
+		return Math.abs(blocks.getBoundingClientRect().top - application.getBoundingClientRect().bottom) < 20 && getComputedStyle(application).border === getComputedStyle(blocks).border;
 	})()`)
 }

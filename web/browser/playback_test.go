@@ -35,7 +35,12 @@ func cutRecording(t *testing.T, peers int) (address string) {
 			run.Arrivals = append(run.Arrivals, a)
 		}
 	}
+	return replayAddress(t, run)
+}
 
+// replayAddress writes the replay of a run into a file.
+func replayAddress(t *testing.T, run web.Run) string {
+	t.Helper()
 	var text bytes.Buffer
 	if err := (web.Replay{Runs: []web.Run{run}}).Write(&text); err != nil {
 		t.Fatal(err)

@@ -23,6 +23,8 @@ export const LATE_AFTER = 2000;
 
 /** The live grid covers this time before the newest block, in ms, so that a cut stays in sight after its healing. */
 const RECENT = 120_000;
+/** A longer pause between two blocks counts as this long, so that the block which ends it does not push all others out of sight. */
+const LONGEST_PAUSE = 10_000;
 /** It has at least so many columns, which makes the cells of a young chain about square. */
 const USUAL_SPAN = 48;
 
@@ -33,11 +35,13 @@ const USUAL_SPAN = 48;
  */
 export function recentRange(model) {
 	const { top } = model;
-	const since = model.block(top)?.time - RECENT;
 
 	let first = Math.max(1, top - USUAL_SPAN + 1);
-	for (let block = model.block(top); block?.time >= since; block = model.block(block.height - 1)) {
+	for (let block = model.block(top), age = 0; block && age <= RECENT;) {
 		if (block.arrivals?.size > 1) first = Math.min(first, block.height);
+		const parent = model.block(block.height - 1);
+		age += Math.min(block.time - parent?.time, LONGEST_PAUSE); // an unknown time ends the loop
+		block = parent;
 	}
 	return { first, span: Math.max(USUAL_SPAN, top - first + 1) };
 }

@@ -84,7 +84,7 @@ export class Grid {
 		const range = this.#range(), rows = rowsOf(this.#model, range, now);
 		const sides = this.#cursor ? withRows(this.#frame.sides, rows) : sidesOf(rows);
 		const flags = this.#source.flags?.() ?? [];
-		const frame = new Frame(this.#model, range, sides, { width, hasFlags: flags.length > 0 });
+		const frame = new Frame(this.#model, range, sides, { width, flags });
 		this.#frame = frame;
 
 		const canvas = byId("grid-cells");
@@ -95,7 +95,7 @@ export class Grid {
 		const { chosen } = this.#block;
 		attribute(byId("grid-frame"), "height", frame.height);
 		attribute(byId("grid-chosen"), "d", chosen && frame.shows(chosen) ? frame.outline(chosen) : "");
-		byId("grid-labels").replaceChildren(...frame.peerLabels(), ...frame.heightLabels(), ...frame.eventLabels(flags), ...frame.holeLabels(), ...frame.bands());
+		byId("grid-labels").replaceChildren(...frame.peerLabels(), ...frame.heightLabels(), ...frame.eventLabels(), ...frame.holeLabels(), ...frame.bands());
 
 		this.#drawCursor();
 		this.#drawButtons(range);
@@ -199,7 +199,7 @@ export class Grid {
 		const { row, height } = this.#cursor ?? {};
 		const member = frame?.shows(height) ? frame.rows[row]?.member : undefined;
 
-		const hint = `How each block came to each peer. ${this.#model.top ? "Select a cell to see its block move." : "The first transaction makes a block."}`;
+		const hint = `How each block came to each peer.${this.#model.top ? " Click to play one." : ""}`;
 		write(byId("grid-note"), member ? "The columns stand still while you point at them." : hint);
 		attribute(byId("grid-cursor"), "d", member ? frame.outline(height, row, 1) : "");
 		writeWords(tip, member ? `Block ${count(height)}: ${this.#describe(member, height)}` : "");

@@ -3,20 +3,23 @@
 import { MISSING } from "./cells.js";
 import { make } from "./dom.js";
 import { count, short, things } from "./format.js";
+import { NAMED_ROWS } from "./sides.js";
 
 /**
  * @typedef {{row: number, height: number}} Cell
  * @typedef {{height: number, text: string}} Flag An event, and the first block after it.
+ * @typedef {{x: number, line: number, text: string, isLeft: boolean}} PlacedFlag Its text is on the left or the right of x.
  */
 
 /** Sizes in CSS pixels. */
-const TALLEST_ROW = 24, ALL_ROWS = 500;
+const TALLEST_ROW = 24, NAMED_ROW = 13, ALL_ROWS = 400;
+const NARROW = 450;
 const LINE = 16, LETTER = 7.3; // of a text
 const AXIS = 22, TICK_PITCH = 70;
 const GUTTER = 14; // between the names and the cells
 
-/** So many lines above the cells have the texts of events. */
-const FLAG_LINES = 2;
+/** Up to so many lines above the cells have the texts of events. */
+const FLAG_LINES = 6;
 
 /**
  * The least of 1, 2, 5, 10, 20 and so on that reaches a number.
@@ -35,26 +38,30 @@ export class Frame {
 	area;
 	#rowHeight;
 	#names;
+	/** @type {PlacedFlag[]} */
+	#flags;
 
 	/**
 	 * @param {import("./model.js").Model} model
 	 * @param {import("./cells.js").Range} range
 	 * @param {import("./sides.js").Side[]} sides
-	 * @param {{width: number, hasFlags: boolean}} room
+	 * @param {{width: number, flags: Flag[]}} room the flags are in the order of time
 	 */
-	constructor(model, range, sides, { width, hasFlags }) {
+	constructor(model, range, sides, { width, flags }) {
 		const rows = sides.flatMap(side => side.rows);
 		this.range = range;
 		this.sides = sides;
 		this.rows = rows;
-		this.#names = rows.map(row => fittedLabel(model, row.member.peer_id, Math.floor(Math.min(width * 0.42 / LETTER, 36))));
+		this.#names = rowLabels(model, rows.map(row => row.member.peer_id), width);
 
-		const share = ALL_ROWS / rows.length;
+		const share = Math.max(ALL_ROWS / rows.length, rows.length <= NAMED_ROWS ? NAMED_ROW : 0);
 		this.#rowHeight = Math.min(TALLEST_ROW, Math.floor(share) || share);
 
 		const left = Math.ceil(Math.max(...this.#names.map(name => name.length)) * LETTER) + GUTTER;
-		const top = 8 + (hasFlags ? FLAG_LINES * LINE : 0);
-		this.area = { left, top, width: width - left, height: rows.length * this.#rowHeight };
+		this.area = { left, top: 8, width: width - left, height: rows.length * this.#rowHeight };
+
+		this.#flags = this.#place(flags);
+		this.area.top += LINE * Math.max(0, ...this.#flags.map(flag => flag.line + 1));
 	}
 
 	/** @returns {number} The height of the whole picture. */
@@ -148,33 +155,43 @@ export class Frame {
 		});
 	}
 
+	/** @returns {SVGElement[]} A line and a text for each event that has found room. */
+	eventLabels() {
+		const rules = this.#flags.map(({ x, line }) => make("svg:path", { d: `M${x} ${line * LINE + 4}V${this.y(this.rows.length)}` }));
+		const texts = this.#flags.map(({ x, line, text, isLeft }) =>
+			make("svg:text", { x: isLeft ? x - 5 : x + 5, y: (line + 1) * LINE - 1, "text-anchor": isLeft ? "end" : "start" }, text));
+		return [make("svg:g", { class: "event" }, ...rules, ...texts)];
+	}
+
 	/**
-	 * Returns a line and a text for each event that finds room. Events between the same two blocks share them.
+	 * Gives each event the highest line that has room. Events between the same two blocks share a text.
 	 * @param {Flag[]} flags in the order of time
-	 * @returns {SVGElement[]}
+	 * @returns {PlacedFlag[]}
 	 */
-	eventLabels(flags) {
-		const right = this.area.left + this.area.width, labels = [];
+	#place(flags) {
+		const right = this.area.left + this.area.width, placed = [];
 		const usedUpTo = Array(FLAG_LINES).fill(-Infinity);
 		const heights = new Set(flags.map(flag => flag.height).filter(height => this.shows(height) || this.shows(height - 1)));
 
 		for (const height of heights) {
 			const texts = flags.filter(flag => flag.height === height).map(flag => flag.text);
-			const text = texts.length > 3 ? `${texts[0]} and ${things(texts.length - 1, "other event")}` : texts.join("; ");
-			const x = this.x(height) - 0.5, width = text.length * LETTER + 5;
-			const fitsRight = x + width <= right;
-			const start = fitsRight ? x : x - width;
+			const whole = texts.length > 3 ? `${texts[0]} and ${things(texts.length - 1, "other event")}` : texts.join("; ");
+			const x = this.x(height) - 0.5;
+			const text = cutTo(whole, Math.floor((Math.max(x, right - x) - 5) / LETTER)), width = text.length * LETTER + 5;
+			const isLeft = x + width > right;
+			const start = isLeft ? x - width : x;
 
-			const line = usedUpTo.findLastIndex(end => end < start);
+			const line = usedUpTo.findIndex(end => end < start);
 			if (line < 0) continue;
 			usedUpTo[line] = start + width;
-			labels.push(make("svg:g", { class: "event" },
-				make("svg:path", { d: `M${x} ${line * LINE + 4}V${this.y(this.rows.length)}` }),
-				make("svg:text", { x: fitsRight ? x + 5 : x - 5, y: (line + 1) * LINE - 1, "text-anchor": fitsRight ? "start" : "end" }, text)));
+			placed.push({ x, line, text, isLeft });
 		}
-		return labels;
+		return placed;
 	}
 }
+
+/** @type {(text: string, letters: number) => string} */
+const cutTo = (text, letters) => text.length > letters ? `${text.slice(0, letters - 1)}…` : text;
 
 /** @type {(text: string) => number} */
 const pillWidth = text => text.length * LETTER + 16;
@@ -183,6 +200,20 @@ const pillWidth = text => text.length * LETTER + 16;
 const pill = (state, text, x, y) => make("svg:g", { class: `hole ${state}` },
 	make("svg:rect", { x: x - pillWidth(text) / 2, y: y - LINE / 2, width: pillWidth(text), height: LINE, rx: LINE / 2 }),
 	make("svg:text", { x, y: y + 4, "text-anchor": "middle" }, text));
+
+/**
+ * Returns the labels of the rows. A narrow grid omits the IDs if each peer has a short name of its own, so that no name can stand for another peer.
+ * @param {import("./model.js").Model} model
+ * @param {string[]} ids
+ * @param {number} width
+ * @returns {string[]}
+ */
+function rowLabels(model, ids, width) {
+	const letters = Math.floor(Math.min(width * 0.42 / LETTER, 36));
+	const names = ids.map(model.nameOf);
+	const doNamesSuffice = new Set(names).size === ids.length && names.every(name => name && name.length <= letters);
+	return width < NARROW && doNamesSuffice ? names : ids.map(id => fittedLabel(model, id, letters));
+}
 
 /**
  * Returns a peer's label. A long name is cut, and never the ID after it.

@@ -12,7 +12,7 @@ import { BEND, branches } from "./tree.js";
  */
 
 const NAMES = 24; // up to so many peers there is a row with a name for each
-const TOP = 22, LEFT = 60, RIGHT = 62;
+const TOP = 22, LEFT = 60, RIGHT = 62, DENSE_RIGHT = 20;
 const LINE = 14; // the height of a line of a label
 const LETTER = 7.5; // the most pixels that a letter of a label takes, about
 const TALLEST_ROW = 44, NAMED_HEIGHT = 330, DENSE_HEIGHT = 490;
@@ -60,7 +60,8 @@ export class TimeLine {
 		this.#rowHeight = this.#isNamed ? Math.max(textHeight, Math.min(TALLEST_ROW, NAMED_HEIGHT / rows.length)) : DENSE_HEIGHT / rows.length;
 		this.#radius = this.#isNamed ? 5.5 : Math.max(1.4, Math.min(4, this.#rowHeight * 0.5));
 		this.#left = 12 + (this.#isNamed ? Math.max(LEFT, ...labels.flat().map(text => text.length * LETTER)) : 0);
-		this.#right = width - (this.#isNamed ? RIGHT : 20);
+		const longestTime = LETTER * Math.max(...scene.axis.events.map(ms => `≤ ${duration(ms)}`.length));
+		this.#right = width - (this.#isNamed ? Math.max(RIGHT, longestTime) : Math.max(DENSE_RIGHT, longestTime / 2));
 		this.#bottom = TOP + rows.length * this.#rowHeight + 6;
 		this.#starts = branches(rows, (/** @type {Row} */ row) => this.#x(row.ms), this.#left);
 

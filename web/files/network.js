@@ -26,7 +26,7 @@ export class Network {
 		const laggards = this.#model.laggards(now);
 		if (!messages.length && laggards.length) messages.push({ kind: "laggards", text: listed(laggards, "behind", this.#model.label) });
 		if (!messages.length && status && !recorded) messages.push({ kind: "fine", text: readyText(this.#model) });
-		if (!messages.length && recorded) messages.push({ kind: "fine", text: "No peer is away." });
+		if (!messages.length && recorded) messages.push({ kind: "fine", text: presenceText(this.#model) });
 		if (messages.length) keep(byId("state"), messages, m => m.kind, build, update);
 		this.#announce(messages);
 		if (!status || loading) return;
@@ -73,6 +73,12 @@ export class Network {
 function readyText({ live, counted }) {
 	const left = counted.length - live.length;
 	return `Ready: ${things(live.length, "peer takes", "peers take")} part, and ${left ? things(left, "has left", "have left") : "nothing is wrong"}.`;
+}
+
+/** @type {(model: import("./model.js").Model) => string} What a recording says while nothing is wrong. */
+function presenceText({ live, counted }) {
+	const left = counted.length - live.length;
+	return left ? `${things(left, "peer has left", "peers have left")}.` : "No peer is away.";
 }
 
 /**

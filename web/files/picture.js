@@ -20,7 +20,7 @@ const NAMED = 12, NAMED_IF_NARROW = 8;
 
 /** Sizes in CSS pixels. */
 const NARROW = 450;
-const NAMED_HEIGHT = 360, DENSE_HEIGHT = 520;
+const NAMED_HEIGHT = 360, DENSE_HEIGHT = 520; // the latter in a window that is twice as high
 const LINE = 14, LETTER = 7.3; // of a text
 const MARGIN = 12, LABELLED_MARGIN = 66; // around the ring
 const LABEL_GAP = 25; // between the centre of a peer and its label
@@ -48,12 +48,12 @@ export class Picture {
 
 	/**
 	 * @param {Scene} scene
-	 * @param {number} width
+	 * @param {{width: number, windowHeight: number}} room
 	 * @param {Names} names
 	 */
-	constructor(scene, width, names) {
+	constructor(scene, { width, windowHeight }, names) {
 		const isNamed = scene.rows.length <= (width < NARROW ? NAMED_IF_NARROW : NAMED);
-		const height = isNamed ? NAMED_HEIGHT : Math.min(width, DENSE_HEIGHT);
+		const height = isNamed ? NAMED_HEIGHT : Math.min(width, DENSE_HEIGHT, Math.max(NAMED_HEIGHT, windowHeight / 2));
 		const centre = { x: width / 2, y: height / 2 };
 		const letters = Math.floor(Math.min(width / 4.4 / LETTER, 16)); // of a label
 

@@ -4,9 +4,11 @@ import { clock, duration } from "./format.js";
 import { Model, WAYS } from "./model.js";
 
 /**
+ * @typedef {[number, number][]} Ranges
+ *
  * @typedef {object} Run As web.Run in Go has it. A block also gets its waits: how long it took to each member, ascending.
  * @property {number} start
- * @property {{name: string, away: [number, number][] | null, joins?: number, unlogged?: [number, number][]}[]} peers
+ * @property {{name: string, away: Ranges | null, left?: Ranges, joins?: number, unlogged?: Ranges, skipped?: Ranges}[]} peers
  * @property {{height: number, id: string, at: number, txs: number, bytes: number, producer?: number, waits: number[]}[]} blocks
  * @property {number[][]} arrivals
  * @property {{at: number, text: string}[]} [events]
@@ -73,10 +75,13 @@ export class Recording {
 			[this.#next, this.#blocks] = [0, 0];
 		}
 		this.at = at;
+		/** @type {(period: [number, number]) => boolean} */
+		const isCurrent = ([from, to]) => from <= at && at < to;
 		const joined = peers.filter(({ joins = 0 }) => joins <= at);
-		this.#model.setMembers(joined.map(({ name, away, joins, unlogged }) => {
-			const gone = away?.find(([from, to]) => from <= at && at < to);
-			return { peer_id: name, height: 0, state: gone ? "dead" : "alive", silent: gone ? (at - gone[0]) * 1e6 : 0, joined: joins ? start + joins : -Infinity, unlogged };
+		this.#model.setMembers(joined.map(({ name, away, left, joins, unlogged, skipped }) => {
+			const gone = away?.find(isCurrent);
+			const state = left?.some(isCurrent) ? "left" : gone ? "dead" : "alive";
+			return { peer_id: name, height: 0, state, silent: gone ? (at - gone[0]) * 1e6 : 0, joined: joins ? start + joins : -Infinity, unlogged, skipped };
 		}));
 		for (; blocks[this.#blocks]?.at <= at; this.#blocks++) {
 			const b = blocks[this.#blocks];

@@ -78,7 +78,7 @@ write(byId("self"), (begun ? `Recorded from ${moment(begun)} on, in your time zo
 
 const model = recordedModel();
 const views = new Views(), controls = make("div", { id: "player" });
-byId("state").before(controls);
+byId("top").prepend(controls);
 const player = new Player(controls, views.changed);
 let recording;
 /** For the views: all there is, is here. */
@@ -107,5 +107,5 @@ if (data.runs.length) {
 	}
 	views.changed();
 }
-compare(byId("grid"), data);
+compare(byId("blocks"), data);
 write(byId("blocks-none"), "No block was made.");

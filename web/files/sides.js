@@ -11,7 +11,7 @@ import { LATE, MISSING } from "./cells.js";
  */
 
 /** Up to so many rows have room for their names, and keep the order of those. */
-const NAMED_ROWS = 38;
+export const NAMED_ROWS = 38;
 
 /**
  * Returns the peers without a hole, and then the sides in the order of their holes. Each side keeps the order of its rows.

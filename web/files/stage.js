@@ -54,11 +54,12 @@ export class Stage {
 	/** @param {Scene} scene */
 	show(scene) {
 		const widths = [this.#picturePlace, this.#linePlace].map(place => Math.floor(place.clientWidth));
-		const key = JSON.stringify([widths, scene.axis.end, scene.rows.map(row => [this.#names.label(row.peer), row.part, row.isMissing])]);
+		const key = JSON.stringify([widths, innerHeight, scene.axis.end, scene.rows.map(row => [this.#names.label(row.peer), row.part, row.isMissing])]);
 		if (key === this.#key || !widths[0]) return;
 		this.#key = key;
 
-		const picture = new Picture(scene, widths[0], this.#names), line = new TimeLine(scene, widths[1], this.#names.label);
+		const picture = new Picture(scene, { width: widths[0], windowHeight: innerHeight }, this.#names);
+		const line = new TimeLine(scene, widths[1], this.#names.label);
 		this.#shown = { scene, picture, line };
 		this.#picturePlace.replaceChildren(picture.svg);
 		this.#linePlace.replaceChildren(line.svg);

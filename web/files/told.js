@@ -17,6 +17,7 @@ import { duration, things } from "./format.js";
 export function told(part, isMissing, label) {
 	const name = label(part.peer);
 	if (isMissing) return `${name} is away or behind, and is not known to have it.`;
+	if (!part.has && part.wasMember === false) return `${name} joined later, and is not known to have it.`;
 	if (!part.has) return `${name} has not reported it.`;
 	if (part.finalMs === null) return part.way === "own" ? `${name} made it, and has not reported when.` : `${name} has it, but there is no report of how it came.`;
 	if (part.wasMember === false) return `${name} joined later, and got it${wayText(part, label)}.`;

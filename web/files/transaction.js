@@ -61,7 +61,7 @@ export class Transaction {
 	async #submit(text) {
 		const button = byId("submit").querySelector("button");
 		button.disabled = true;
-		write(byId("outcome"), "");
+		write(byId("submit-problem"), "");
 		try {
 			const { genesis_id, height, limits } = await askJSON("v1/status");
 			const [nonce] = crypto.getRandomValues(new BigUint64Array(1));
@@ -77,9 +77,9 @@ export class Transaction {
 			this.show(id, sent);
 			if (verdict.status === "committed") this.#committed = performance.now() - sent;
 			byId("payload").value = "";
-			if (note) write(byId("outcome"), note);
+			if (note) write(byId("submit-problem"), note);
 		} catch (error) {
-			write(byId("outcome"), error instanceof TypeError ? "This peer does not answer." : error.name === "NotSupportedError" ? "This browser does not support Ed25519, with which transactions are signed: use a newer one, or peer tx submit." : error.message);
+			write(byId("submit-problem"), error instanceof TypeError ? "This peer does not answer." : error.name === "NotSupportedError" ? "This browser does not support Ed25519, with which transactions are signed: use a newer one, or peer tx submit." : error.message);
 		} finally {
 			button.disabled = false;
 		}
@@ -129,7 +129,10 @@ export class Transaction {
 	draw() {
 		if (!this.#checkedWriters && !obstacle()) this.#checkWriters().catch(() => {}); // the form stays, and a refusal gives the reason
 		this.#checkedWriters = true;
+		this.#drawInvitation();
+
 		const found = this.#found;
+		byId("tx-none").hidden = this.#id !== "";
 		byId("steps").hidden = byId("tx-facts").hidden = !found;
 		if (!found) return;
 		keep(byId("steps"), this.#steps(found), s => s.name, () => make("li"), (e, s) => {
@@ -144,6 +147,12 @@ export class Transaction {
 		const { tx } = found;
 		const facts = !tx ? [["ID", found.id], ["Content", "This peer no longer holds the block."]] : [["ID", found.id], ["Payload", contentOf(tx)], ["Sender", tx.sender], ["Nonce", tx.nonce_text], ["Expires", changesRules(tx) ? "never" : `after block ${count(tx.expiry)}`]];
 		drawFacts(byId("tx-facts"), found.result ? [...facts, ...resultFacts(found.result)] : facts);
+	}
+
+	#drawInvitation() {
+		const isChainEmpty = this.#model.status !== null && this.#model.tip === 0;
+		byId("no-block").hidden = !isChainEmpty;
+		write(byId("invitation"), isChainEmpty ? "Submit the first transaction, and watch it spread:" : "Write something into the chain, and watch it spread:");
 	}
 
 	/** Whose pools it has come into. */

@@ -83,6 +83,13 @@ test("the live grid has the reported blocks of two minutes", () => {
 	assert.deepEqual(recentRange(model), { first: 1000, span: 6001 });
 });
 
+test("a block after a long pause leaves the earlier ones in sight", () => {
+	const model = network(["alive", "alive"], 147);
+	report(model, 1, "push", [1, 147]);
+	model.block(147).time += 600_000;
+	assert.deepEqual(recentRange(model), { first: 1, span: 147 });
+});
+
 test("a bounded number of a newcomer's reports wait until it is a member", () => {
 	const model = network(["alive"], 30);
 	model.limits.early = 20;

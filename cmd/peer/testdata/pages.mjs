@@ -46,7 +46,7 @@ function shown({ model, now, trouble }) {
 		const block = model.block(height);
 		if (!block?.seen) continue;
 		const cells = Object.fromEntries(model.counted.map(member => [member.peer_id, stateOf(model, member, block, now())]));
-		blocks[height] = { ...accountOf(model, height), id: block.id, times: [...block.times], cells };
+		blocks[height] = { ...accountOf(model, height), id: block.id, times: [...block.times], cells, reach: model.reach(block) };
 	}
 	return { trouble: trouble(), blocks };
 }

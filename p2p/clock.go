@@ -196,13 +196,14 @@ func (h *Host) ClockError() error {
 	return nil
 }
 
-// explainCertificate adds the remedy to a dial error whose cause is this machine's clock. If the host has no neighbour,
-// explainCertificate also stores the error for ClockError.
+// explainCertificate adds the remedies to a dial error whose cause is a clock. A peer makes its certificates when it starts, so they outlast
+// a correction of its clock. If the host has no neighbour, explainCertificate also stores the error for ClockError.
 func (h *Host) explainCertificate(now time.Time, err error) error {
 	if err == nil || !isNotYetValid(err) {
 		return err
 	}
-	err = fmt.Errorf("this machine's clock shows %s, and the peer's certificate begins later: set the clock (NTP): %w", now.UTC().Format(time.RFC3339), err)
+	const remedy = "set the clock (NTP), or restart that peer if its clock was ahead when it started"
+	err = fmt.Errorf("this machine's clock shows %s, and the peer's certificate begins later: %s: %w", now.UTC().Format(time.RFC3339), remedy, err)
 	if h.table.count() == 0 {
 		clockError := errors.New("no connection: " + err.Error())
 		h.table.clockError.Store(&clockError)

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"math/big"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -73,7 +74,7 @@ func TestClockBehindIsReported(t *testing.T) {
 		c.Listen = append(c.Listen, "/ip4/127.0.0.1/tcp/0")
 		c.Bootstrap = []string{other.Addrs()[0].String() + "/p2p/" + other.ID().String()}
 	})
-	n.logs.awaitLine(t, "cannot connect", "clock shows", "begins later", "NTP")
+	n.logs.awaitLine(t, "cannot connect", "clock shows", "begins later", "NTP", "restart that peer")
 	if err := n.ClockError(); err == nil || !strings.Contains(err.Error(), "set the clock") {
 		t.Errorf("Barred returns %v", err)
 	}
@@ -81,6 +82,20 @@ func TestClockBehindIsReported(t *testing.T) {
 	awaitMesh(t, friend, 1)
 	awaitMesh(t, n, 1)
 	testkit.Wait(t, "nothing that bars it", func() bool { return n.ClockError() == nil })
+}
+
+// A peer keeps the certificate that it has made with a fast clock.
+func TestPeerThatStartedWithAFastClockIsReachedOverTCP(t *testing.T) {
+	key := testkit.Must(libp2phost.PrivateKey(testKey(2)))
+	securities := testkit.Must(libp2phost.Securities(key, nil))
+	isTLS := func(s sec.SecureTransport) bool { return s.ID() == libp2ptls.ID }
+	securities[slices.IndexFunc(securities, isTLS)] = testkit.Must(newEarly(key))
+	ahead := testkit.Must(libp2phost.New(libp2phost.Config{Key: key, TCP: securities}))
+	defer ahead.Close()
+	testkit.NoError(t, libp2phost.Listen(ahead, "/ip4/127.0.0.1/tcp/0"))
+
+	n := startNode(t, 1, nil)
+	testkit.NoError(t, n.libp2p.Connect(t.Context(), peer.AddrInfo{ID: ahead.ID(), Addrs: ahead.Addrs()}))
 }
 
 // The offset of a neighbour's clock is known from its Hello on, and logged if it is large.

@@ -26,7 +26,19 @@ func TestHostWithAnExternalKeyHasNeighbours(t *testing.T) {
 	}
 }
 
-// Each stranger offers Noise first, as releases before 0.9.0 do, and asks for a signed answer.
+func TestExternalKeysAndKeysInFilesConnectOverTCP(t *testing.T) {
+	inFile := func(*Config) {}
+	for _, pair := range [][2]func(*Config){{withExternalKey, inFile}, {inFile, withExternalKey}, {withExternalKey, withExternalKey}} {
+		listenerKey, diallerKey := pair[0], pair[1]
+		onlyTCP := []string{"/ip4/127.0.0.1/tcp/0"}
+
+		listener := startNode(t, 1, func(c *Config) { c.Listen = onlyTCP; listenerKey(c) })
+		dialler := startNode(t, 2, func(c *Config) { c.Listen = onlyTCP; bootstrap(listener)(c); diallerKey(c) })
+		dialler.awaitSeen(t, seen{"up", listener.ID(), ""})
+	}
+}
+
+// Each stranger offers Noise first, and asks for a signed answer.
 func TestLargeStrangersCauseNoSignature(t *testing.T) {
 	n := startNode(t, 1, func(c *Config) {
 		c.Network, c.Listen = amendable(t, 1), []string{"/ip4/127.0.0.1/tcp/0", "/ip4/127.0.0.1/udp/0/quic-v1"}
@@ -38,7 +50,6 @@ func TestLargeStrangersCauseNoSignature(t *testing.T) {
 	for i := range 1000 {
 		key := testkit.Must(libp2phost.PrivateKey(testKey(100 + i)))
 		securities := testkit.Must(libp2phost.Securities(key, nil))
-		securities[0], securities[1] = securities[1], securities[0]
 		caller := testkit.Must(libp2phost.New(libp2phost.Config{Key: key, TCP: securities}))
 
 		info := testkit.Must(peer.AddrInfoFromString(n.Addrs()[i%2]))

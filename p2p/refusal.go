@@ -14,7 +14,8 @@ var errNotAdmitted = fmt.Errorf("%w: the network's rules do not admit this peer"
 const (
 	gateReason        = "closed by the peer before its Hello: probably the network's rules do not admit our identity, or the peer refuses us for a while after misbehaviour"
 	limitReason       = "closed by the peer: it has too many connections"
-	certificateReason = "closed by the peer, which rejects our certificate: probably its clock is more than an hour behind ours"
+	certificateReason = "closed by the peer, which rejects our certificate: probably its clock is more than an hour behind ours; " +
+		"if ours was ahead when this peer started, restart this peer"
 )
 
 // noHelloReason returns the probable reason why a peer has closed a connection before its Hello.

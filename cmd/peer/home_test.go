@@ -92,6 +92,11 @@ func TestServiceStartsWhatThereIs(t *testing.T) {
 	}
 }
 
+func TestServiceStartsAfterTheClockIsSet(t *testing.T) {
+	unit := clitest.Read(t, "..", "..", "packaging", "grapevine.service")
+	wantTexts(t, unit, "\nAfter=network-online.target time-sync.target\n")
+}
+
 // A container has the service's home, but no systemd.
 func TestInitAdvisesSystemctlOnlyWhereItExists(t *testing.T) {
 	advice := func() string {

@@ -220,7 +220,7 @@ func (s *survey) remedy(t *target, a reach.Attempt, isRunning bool) string {
 	case reach.Stalled:
 		return stallRemedy
 	case reach.BadClock:
-		return "set the clocks of both machines with NTP"
+		return "set the clocks of both machines with NTP, and restart a peer whose clock was ahead when it started"
 	case reach.Full:
 		return "check again; if it lasts, its operator finds out who has the connections"
 	case reach.Checking:

@@ -53,8 +53,10 @@ type Config struct {
 	Source    net.IP                                     // source address of packets; used only with Packets
 }
 
-// Securities returns the security transports for TCP, in the order of preference: TLS and Noise. A key outside the process gets only
-// TLS. That signs one certificate, while Noise signs in each handshake, even a stranger's.
+// Securities returns the security transports for TCP, in the order of preference: Noise and TLS. The dialling side chooses, and tries no
+// other after a failed handshake. Noise has no certificate, so it connects peers whose clocks make QUIC fail.
+//
+// A key outside the process gets only TLS. That signs one certificate, while Noise signs in each handshake, even a stranger's.
 func Securities(key crypto.PrivKey, muxer *yamux.Transport) ([]sec.SecureTransport, error) {
 	m := muxers(muxer)
 	t, err := libp2ptls.New(libp2ptls.ID, key, m)
@@ -62,7 +64,7 @@ func Securities(key crypto.PrivKey, muxer *yamux.Transport) ([]sec.SecureTranspo
 		return []sec.SecureTransport{t}, err
 	}
 	n, err := noise.New(noise.ID, key, m)
-	return []sec.SecureTransport{t, n}, err
+	return []sec.SecureTransport{n, t}, err
 }
 
 // muxers returns the list of stream multiplexers, which has only the given one. Nil means libp2p's default.

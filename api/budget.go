@@ -37,13 +37,22 @@ type sourceLimiter struct {
 	leases int   // guarded by the limiter's mu
 }
 
+// maxLease returns the most units that one request takes. Requests do not shrink with a memory limit, so one of them could then take all
+// units of its address. It leaves some to others, but too few for a second request of its size.
+func (s *sourceLimiter) maxLease() int64 {
+	if s.size == s.usual {
+		return s.size
+	}
+	return s.size * 7 / 10
+}
+
 func newLimiter(size int64) *limiter {
 	return &limiter{total: semaphore.NewWeighted(size), size: size, usual: size, sources: map[netip.Addr]*sourceLimiter{}}
 }
 
-// newMemoryLimiter returns a limiter whose size follows from the memory limit.
-func (c Config) newMemoryLimiter(usual int) *limiter {
-	l := newLimiter(int64(memory.Limit(c.MemoryLimit).Scale(usual)))
+// newMemoryLimiter returns a limiter whose size follows from the memory limit, but is not below least.
+func (c Config) newMemoryLimiter(usual, least int) *limiter {
+	l := newLimiter(int64(max(least, memory.Limit(c.MemoryLimit).Scale(usual))))
 	l.usual = int64(usual)
 	return l
 }
@@ -72,17 +81,17 @@ type lease struct {
 	source   *sourceLimiter
 	address  netip.Addr
 	acquired int64
-	excess   int64 // what tryAcquire has granted beyond the address's maximum
+	excess   int64 // what tryAcquire has granted beyond maxLease
 }
 
 // tryAcquire acquires n units if they are available now. Otherwise it returns false. A memory limit makes no request
-// impossible: one that needs more than the lowered maximum for its address takes all of that.
+// impossible: one that needs more than maxLease takes that.
 func (l *lease) tryAcquire(n int64) bool {
 	if l.acquired+l.excess+n > l.source.usual {
 		return false
 	}
 
-	units := min(n, l.source.size-l.acquired)
+	units := min(n, l.source.maxLease()-l.acquired)
 	if units > 0 && !l.source.TryAcquire(units) {
 		return false
 	}
@@ -98,9 +107,9 @@ func (l *lease) tryAcquire(n int64) bool {
 
 // acquire waits until n units are available, and acquires them. If ctx is done before that, it returns the
 // error of ctx. The lease must be empty, since two leases that wait for each other would deadlock. If n is
-// greater than the maximum for the address, acquire acquires the maximum.
+// greater than maxLease, acquire acquires that.
 func (l *lease) acquire(ctx context.Context, n int64) error {
-	n = min(n, l.source.size)
+	n = min(n, l.source.maxLease())
 	if err := l.source.Acquire(ctx, n); err != nil {
 		return err
 	}
@@ -163,6 +172,9 @@ const (
 	// to encode two answers at once, or to send eight, if each has a block of the default maximum
 	// size with all details.
 	maxLargeAnswers = 128 << 20
+	// leastLargeAnswers is what a memory limit leaves of maxLargeAnswers, since blocks do not shrink. It
+	// suffices for one address to encode a full block with its payloads while it is sent another.
+	leastLargeAnswers = 64 << 20
 	// maxSmallAnswers limits the memory for answers of up to maxSmallAnswer bytes. They have a
 	// limit of their own, so that clients that read large answers slowly do not block them. It
 	// suffices for 4,096 answers of minimum size, or 256 answers of maxSmallAnswer bytes.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"math"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/api/codec"
 	"grapevine/block"
+	"grapevine/internal/test/testkit"
 )
 
 // growLarge appends a block of nearly 4 MiB, with n transactions.
@@ -219,7 +221,7 @@ func TestSourcesHaveShares(t *testing.T) {
 }
 
 func TestMemoryLimitMakesNoRequestImpossible(t *testing.T) {
-	l := Config{MemoryLimit: 256 << 20}.newMemoryLimiter(maxRequestMemory)
+	l := Config{MemoryLimit: 256 << 20}.newMemoryLimiter(maxRequestMemory, 0)
 	from := netip.MustParseAddr("192.0.2.1")
 	large, other := l.open(from), l.open(from)
 
@@ -228,12 +230,52 @@ func TestMemoryLimitMakesNoRequestImpossible(t *testing.T) {
 			t.Fatal("a request that fits without a memory limit is refused")
 		}
 	}
-	if large.tryAcquire(1) || other.tryAcquire(1) {
+	if large.tryAcquire(1) || other.tryAcquire(maxRequestMemory/4) {
 		t.Error("the address gets more than its maximum")
+	}
+	if !other.tryAcquire(2 << 20) {
+		t.Error("one request keeps the others of its address out")
 	}
 
 	large.release()
-	if !other.tryAcquire(l.size/2) || l.size > maxRequestMemory/4 {
+	if !other.tryAcquire(maxRequestMemory/4) || l.size > maxRequestMemory/4 {
 		t.Errorf("the limiter has %d bytes, or has not got them back", l.size)
+	}
+}
+
+func TestLargeSlowReaderLeavesAFullBlockToOthersInLittleMemory(t *testing.T) {
+	const path = "/v1/blocks/1?txs=full"
+	inBubble(t, func(c *Config) { c.MemoryLimit = 256 << 20 }, func(w *world) {
+		w.growLarge(60)
+		w.dials(1, "GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		synctest.Wait()
+
+		for _, path := range []string{path, path + "&raw=true"} {
+			if status, body := w.get(path); status != http.StatusOK {
+				w.t.Errorf("%s: status %d: %.100s", path, status, body)
+			}
+		}
+	})
+}
+
+// All clients of a container may have the address of its gateway.
+func TestSlowReaderLeavesAFullBlockToItsOwnAddress(t *testing.T) {
+	const fullAnswer = 9 << 20 // a full block of small transactions, in JSON
+	cost := int64(blockCost(&block.Header{TxCount: 10_000, BodySize: 4 << 20}, detail{txs: TxsFull}))
+	from := netip.MustParseAddr("192.0.2.1")
+
+	for _, limit := range []int64{0, 256 << 20, 512 << 20, 768 << 20} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), answerTimeout)
+			defer cancel()
+			l := Config{MemoryLimit: limit}.newMemoryLimiter(maxLargeAnswers, leastLargeAnswers)
+
+			slow := l.open(from)
+			testkit.NoError(t, slow.acquire(ctx, cost))
+			slow.shrinkTo(fullAnswer)
+			if err := l.open(from).acquire(ctx, cost); err != nil {
+				t.Errorf("with a limit of %d MiB: %v", limit>>20, err)
+			}
+		})
 	}
 }

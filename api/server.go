@@ -65,10 +65,10 @@ func Listen(cfg Config) (*Server, error) {
 		cfg:     cfg,
 		network: cfg.Genesis.ID().String(),
 		errors:  connect.NewErrorWriter(),
-		bodies:  cfg.newMemoryLimiter(maxRequestMemory),
-		reads:   cfg.newMemoryLimiter(maxRequestMemory),
-		large:   cfg.newMemoryLimiter(maxLargeAnswers),
-		small:   cfg.newMemoryLimiter(maxSmallAnswers),
+		bodies:  cfg.newMemoryLimiter(maxRequestMemory, 0),
+		reads:   cfg.newMemoryLimiter(maxRequestMemory, 0),
+		large:   cfg.newMemoryLimiter(maxLargeAnswers, leastLargeAnswers),
+		small:   cfg.newMemoryLimiter(maxSmallAnswers, 0),
 		streams: newLimiter(maxStreams),
 		scrapes: newLimiter(maxScrapes),
 	}
@@ -248,7 +248,7 @@ func (s *Server) routes() *router {
 	mux := &router{ServeMux: http.NewServeMux()}
 	n := &node{
 		cfg: s.cfg, accessLog: &s.accessLog, openStream: s.openStream, stopping: s.stopping,
-		waiting: s.cfg.newMemoryLimiter(maxWaiting), proving: newLimiter(maxProving), scans: newScanLimiter(),
+		waiting: s.cfg.newMemoryLimiter(maxWaiting, 0), proving: newLimiter(maxProving), scans: newScanLimiter(),
 	}
 	_, methods := apipbconnect.NewNodeHandler(n,
 		connect.WithCodec(codec.JSON{}),

@@ -57,6 +57,9 @@ func (p *Pool) admitInOrder(t *block.Tx, r *request) error {
 	if errors.Is(err, ErrFull) {
 		r.full[t.Sender] = ErrFull
 	}
+	if errors.Is(err, ErrSenderFull) {
+		r.full[t.Sender] = ErrSenderFull
+	}
 	if err != nil {
 		return err
 	}

@@ -22,11 +22,12 @@ import (
 func Open(cfg Config) (*Pool, error) { return open(cfg, nil) }
 
 func open(cfg Config, steps durable.Steps) (*Pool, error) {
+	budget := newBudget(cfg)
 	cfg = cfg.withDefaults()
 	p := &Pool{
 		cfg:     cfg,
-		table:   newTxTable(cfg),
-		waiting: txorder.New[Batch](cfg.MaxTxs, cfg.MaxBytes),
+		table:   newTxTable(cfg, budget),
+		waiting: txorder.New[Batch](budget.assured.Txs, budget.assured.Bytes),
 		recent:  newIDSet(maxRecent),
 		wanted:  newIDSet(cfg.MaxWanted),
 		writers: writerWatch{dropped: newIDSet(maxDropped)},
@@ -115,7 +116,7 @@ func (j *journal) readPending(found *scan, isPending func(*block.Tx) (bool, erro
 
 		// The warning comes at once, since the kernel may end the process before the end of the journal.
 		fitted := limit.Holds(size)
-		size = memory.Pool{Txs: size.Txs + 1, Bytes: size.Bytes + r.tx.Size()}
+		size = size.With(r.tx.Size())
 		if fitted && !limit.Holds(size) {
 			j.log.Warn("the journal's pending transactions may not fit into the memory limit", "limit", limit.String(),
 				"remedy", "if the peer is killed, raise the limit until they are committed")

@@ -1,6 +1,10 @@
 package mempool
 
-import "container/list"
+import (
+	"container/list"
+
+	"grapevine/internal/machine/memory"
+)
 
 // source is a source of transactions: a neighbour, all clients of this node, or the common source. Selection is fair among the sources, and
 // among the senders of each source. So an attacker with many keys gets no larger share of a block than one neighbour.
@@ -39,8 +43,8 @@ func (s *txTable) exceedsShare(from string, size int) bool {
 	if src == nil || from == "" {
 		return false
 	}
-	freeTxs, freeBytes := s.cfg.MaxTxs-len(s.entries), s.cfg.MaxBytes-s.bytes
-	return src.entries >= freeTxs || src.bytes+size > freeBytes
+	withSourceTwice := memory.Pool{Txs: len(s.entries) + src.entries, Bytes: s.bytes + src.bytes}
+	return !s.holds(withSourceTwice.With(size))
 }
 
 // addToSource counts an entry for a source.

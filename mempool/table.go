@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/machine/memory"
 )
 
 // txTable has the pool's transactions and their indexes. It has no mutex: Pool.mu guards it.
 type txTable struct {
 	cfg    Config // with defaults
+	budget budget
 	height uint64 // height of the last committed block
 
 	entries map[block.ID]*entry // all entries, including those that are being journalled
@@ -85,6 +87,7 @@ func (e *entry) isRemoved() bool { return e.removed.Status != 0 }
 type sender struct {
 	key         block.PublicKey
 	entries     int           // number of entries, at least 1
+	bytes       int           // total size of their transactions
 	recordedAt  int64         // that of its last entry
 	markers     int           // number of markers among them
 	available   entryList     // the sender's available entries, in order of arrival
@@ -96,8 +99,12 @@ type sender struct {
 	ringElement *list.Element // element of source.ring; nil: no entry is available
 }
 
-func newTxTable(cfg Config) *txTable {
+// size returns the size of the sender's entries.
+func (snd *sender) size() memory.Pool { return memory.Pool{Txs: snd.entries, Bytes: snd.bytes} }
+
+func newTxTable(cfg Config, b budget) *txTable {
 	return &txTable{
+		budget:  b,
 		cfg:     cfg,
 		height:  cfg.Height,
 		entries: make(map[block.ID]*entry),
@@ -152,12 +159,38 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 		return fmt.Errorf("transaction %s: %w: %d markers are pending", t.ID().Short(), ErrSenderFull, snd.markers)
 	case t.Kind == block.KindMarker: // nor the return of an orderer
 		return nil
+	}
+
+	if err := s.checkRoom(t); err != nil {
+		return err
+	}
+	return s.checkShares(t, from)
+}
+
+// size returns the size of all entries.
+func (s *txTable) size() memory.Pool { return memory.Pool{Txs: len(s.entries), Bytes: s.bytes} }
+
+// holds reports whether the pool may grow to a size.
+func (s *txTable) holds(size memory.Pool) bool {
+	return size.IsWithin(memory.Pool{Txs: s.cfg.MaxTxs, Bytes: s.cfg.MaxBytes}) && s.budget.holds(size)
+}
+
+// checkRoom returns an error if the pool is too full for a payload.
+func (s *txTable) checkRoom(t *block.Tx) error {
+	switch {
 	case len(s.entries) >= s.cfg.MaxTxs:
 		return fmt.Errorf("transaction %s: %w: %d transactions are pending, the limit is %d; try again after the next blocks",
-			t.ID().Short(), s.fullError(s.cfg.MaxTxs, DefaultMaxTxs), len(s.entries), s.cfg.MaxTxs)
+			t.ID().Short(), ErrFull, len(s.entries), s.cfg.MaxTxs)
 	case s.bytes+t.Size() > s.cfg.MaxBytes:
 		return fmt.Errorf("transaction %s: %w: %d bytes are pending, and its %d would exceed the limit of %d; try again after the next blocks",
-			t.ID().Short(), s.fullError(s.cfg.MaxBytes, DefaultMaxBytes), s.bytes, t.Size(), s.cfg.MaxBytes)
+			t.ID().Short(), ErrFull, s.bytes, t.Size(), s.cfg.MaxBytes)
+	}
+	return s.budget.checkPool(t, s.size())
+}
+
+// checkShares returns an error if a payload exceeds the share of its source or of its sender.
+func (s *txTable) checkShares(t *block.Tx, from string) error {
+	switch snd := s.senders[t.Sender]; {
 	case s.exceedsShare(from, t.Size()):
 		src := s.sources[from]
 		return fmt.Errorf("transaction %s: %w for the neighbour that sent it: %d of its transactions with %d bytes are pending, beside those of %d other sources",
@@ -165,17 +198,10 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 	case snd != nil && snd.entries >= s.cfg.MaxPerSender:
 		return fmt.Errorf("transaction %s: %w: %d transactions of %s are pending, the limit is %d; try again after the next blocks",
 			t.ID().Short(), ErrSenderFull, snd.entries, t.Sender, s.cfg.MaxPerSender)
+	case from == "": // neighbours leave room by their own shares, and pass on what larger peers have acknowledged
+		return s.budget.checkSender(t, snd)
 	}
 	return nil
-}
-
-// fullError returns the error for a limit that is reached. It names the memory if that has lowered the limit's default.
-func (s *txTable) fullError(limit, usual int) error {
-	followsMemory := limit < usual && limit == s.cfg.memory().Scale(usual)
-	if !followsMemory {
-		return ErrFull
-	}
-	return fmt.Errorf("%w: this peer's memory is limited to %v, and %w", ErrBusy, s.cfg.memory(), ErrFull)
 }
 
 // checkExpired returns an error if a transaction has expired before the next block. A configuration transaction expires when
@@ -225,6 +251,7 @@ func (s *txTable) insert(e *entry, from string) {
 	}
 	e.sender = snd
 	snd.entries++
+	snd.bytes += t.Size()
 	s.addToSource(e, from)
 	s.entries[t.ID()] = e
 	s.bytes += t.Size()
@@ -266,6 +293,7 @@ func (s *txTable) remove(e *entry) {
 		e.sender.markers--
 	}
 	e.sender.entries--
+	e.sender.bytes -= e.tx.Size()
 	if e.sender.entries == 0 {
 		delete(s.senders, e.sender.key)
 	}

@@ -67,13 +67,17 @@ func TestLargeBacklogFitsTheLeastMemory(t *testing.T) {
 	dir := t.TempDir()
 	clitest.Write(t, strings.Repeat(strings.Repeat("x", 60_000)+"\n", 200), dir, "lines")
 	acknowledged := 0
-	clitest.Eventually(t, func() bool {
-		r := peerIn(t, dir, "tx submit --file lines --key client.key --timeout 2s -o json --api "+member.api)
-		var tally struct{ Accepted int }
-		testkit.NoError(t, json.Unmarshal([]byte(r.Out), &tally))
-		acknowledged += tally.Accepted
-		return strings.Contains(r.Out+r.Err, "memory is limited to 256 MiB")
-	}, "no refusal has named the memory")
+	submitUntil := func(key, refusal string) {
+		clitest.Eventually(t, func() bool {
+			r := peerIn(t, dir, "tx submit --file lines --key "+key+" --timeout 2s -o json --api "+member.api)
+			var tally struct{ Accepted int }
+			testkit.NoError(t, json.Unmarshal([]byte(r.Out), &tally))
+			acknowledged += tally.Accepted
+			return strings.Contains(r.Out+r.Err, refusal+": this peer's memory is limited to 256 MiB")
+		}, "no refusal has named the memory")
+	}
+	submitUntil("first.key", "the sender has too many transactions in the pool")
+	submitUntil("second.key", "busy")
 
 	member.cmd.Process.Kill()
 	member.cmd.Wait()

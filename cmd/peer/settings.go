@@ -142,7 +142,7 @@ func (s *settings) table() []setting {
 		{"block_preferred_bytes", cli.Size(&s.BlockPreferredBytes), "orderer: maximum size of a block's body, unless it has one transaction; 0: blocks grow with the backlog, up to the network's limit"},
 		{"pool_max_txs", cli.WithDefault(cli.Count(&s.PoolMaxTxs, 0, math.MaxInt32), cli.Count(new(mempool.DefaultMaxTxs), 0, 0)), "maximum number of transactions in the pool; the default is lower with a memory limit below 1 GiB"},
 		{"pool_max_bytes", cli.WithDefault(cli.Size(&s.PoolMaxBytes), cli.Size(new(mempool.DefaultMaxBytes))), "maximum size of all transactions in the pool; the default is lower with a memory limit below 1 GiB"},
-		{"pool_max_per_sender", cli.WithDefault(cli.Count(&s.PoolMaxPerSender, 0, math.MaxInt32), cli.Count(new(mempool.DefaultMaxPerSender), 0, 0)), "maximum number of transactions in the pool from one sender"},
+		{"pool_max_per_sender", cli.WithDefault(cli.Count(&s.PoolMaxPerSender, 0, math.MaxInt32), cli.Count(new(mempool.DefaultMaxPerSender), 0, 0)), "maximum number of transactions in the pool from one sender; the default is lower with a memory limit below 1 GiB"},
 		{"keep", cli.Word(&s.Keep), "how much of the chain this peer keeps: all, the disk space of the ledger (50GiB), days (30d) or a number of blocks (100000)"},
 		{"seed", cli.Number(&s.Seed), "seed of this peer's random choices, to repeat a run; 0: a random seed"},
 	}

@@ -34,10 +34,18 @@ type Pool struct{ Txs, Bytes int }
 // entryBytes is about the memory of a transaction in the pool beside its bytes: its indexes, and the watch for its commit.
 const entryBytes = 800
 
+// With returns the size after one more transaction of some bytes.
+func (p Pool) With(bytes int) Pool { return Pool{p.Txs + 1, p.Bytes + bytes} }
+
+// IsWithin reports whether a size exceeds another neither in transactions nor in bytes.
+func (p Pool) IsWithin(other Pool) bool { return p.Txs <= other.Txs && p.Bytes <= other.Bytes }
+
+// Memory returns about the bytes that the transactions take, with their entries.
+func (p Pool) Memory() int64 { return int64(p.Bytes) + int64(p.Txs)*entryBytes }
+
 // Holds reports whether a pool fits beside the fixed needs. The allocator rounds each transaction up by a quarter at most.
 func (l Limit) Holds(p Pool) bool {
-	bytes := int64(p.Bytes)
-	return l <= 0 || bytes+bytes/4+int64(p.Txs)*entryBytes <= int64(l-fixed)
+	return l <= 0 || p.Memory()+int64(p.Bytes/4) <= int64(l-fixed)
 }
 
 // Doubt is a reason why a peer may exceed its limit.

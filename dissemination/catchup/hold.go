@@ -47,12 +47,9 @@ func (e *Engine) restartWait(now time.Time) {
 	}
 }
 
-// FetchGap ends the wait for push and pull, which cannot deliver the next block. After a restart of the only orderer, its last block
-// would otherwise hold up all later ones for gapTimeout (testnet/bench/rules/sparse-restart.toml).
-func (e *Engine) FetchGap(now time.Time) {
-	e.restartWait(now.Add(-gapTimeout))
-	e.step(now)
-}
+// FetchGap ends the wait for push and pull, which cannot deliver the next block, so that Tick is due. After a restart of the only orderer,
+// its last block would otherwise hold up all later ones for gapTimeout (testnet/bench/rules/sparse-restart.toml).
+func (e *Engine) FetchGap(now time.Time) { e.restartWait(now.Add(-gapTimeout)) }
 
 // isProgressing reports whether push and pull have been fast enough for gapTimeout.
 func (e *Engine) isProgressing() bool {

@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/catchup"
+	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
@@ -162,6 +163,9 @@ func TestGapThatNoPullClosesIsFetchedAtOnce(t *testing.T) {
 		p.Effects()
 
 		p.Receive(at(2), "b", &message.Tip{Height: c.answer}, nil)
+		if deadline.Due(p.Deadline(), at(2)) {
+			p.Tick(at(2))
+		}
 		if ranges, _ := sent[*message.GetRange](p); len(ranges) > 0 != c.wantsRange {
 			t.Errorf("%s: the peer requests %+v", name, ranges)
 		}

@@ -30,8 +30,9 @@ Without arguments it runs the quick steps, which need only Go and take a few min
   package    this platform's archive, unpacked outside the checkout, commits a transaction
 
 Those need Git, a C compiler, Python with cryptography, Node, npm, micromamba, OpenSSL, OpenSSH,
-curl, jq, HAProxy, ShellCheck and Chromium, and a few tests need root. What cannot run is skipped,
-and named at the end. If CI is set, that is a failure. On Debian, .ci/run installs the packages. On macOS,
+curl, jq, HAProxy, ShellCheck and Chromium, and a few tests need root. A step that cannot run is skipped,
+and named at the end. If CI is set, that is a failure. A test that skips itself is only counted.
+ On Debian, .ci/run installs the packages. On macOS,
 the steps browser and package need GNU's tar and coreutils.
 
 --changed runs what your changes affect: all tests of the edited packages, the quick tests of

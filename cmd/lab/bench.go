@@ -16,8 +16,10 @@ the figures with the committed results. Standard error lists each figure whose d
 exceeds its tolerance, and the exit code is then 1. Run the command in the root directory
 of the source.
 
-A committed figure is the median of nine seeds from 101 on, or of three where a run takes
-minutes. Seeds 1 to 9 are for tuning. A check repeats the seeds of each committed row. An
+A committed figure is the median of its seeds, from 101 on. The column "seeds" counts them:
+the published rows have three or one. Unless --seeds is given, an update runs nine, or three
+where a run takes minutes.
+Seeds 1 to 9 are for tuning. A check repeats the seeds of each committed row. An
 update saves each row when it is complete, also in the documents' tables. It keeps the
 result of each seed in bin/bench-cache, and continues from there while the code is the same.
 All runs together take hours: --estimate lists them with their costs.
@@ -101,7 +103,7 @@ func benchCommand(p *processRunner) *cobra.Command {
 			return cli.Usagef("--seeds %d without --update: a check repeats the committed seeds: leave --seeds out", o.Seeds)
 		}
 		if !cmd.Flags().Changed("file") {
-			o.Pages = []string{"README.md", "docs/benchmarks.md"}
+			o.Pages = []string{"docs/benchmarks.md"}
 		}
 		return bench.Run(cmd.Context(), o, cmd.OutOrStdout(), cmd.ErrOrStderr())
 	}

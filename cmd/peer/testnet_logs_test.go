@@ -42,11 +42,11 @@ func TestLogsAreShownAndFollowed(t *testing.T) {
 	n.do(t, "logs", "--since", "1m", "--until", "2m").Want(t, cli.ExitUsage, "is not before")
 }
 
-func TestTourExplainsEveryFieldOfAnAcceptedBlock(t *testing.T) {
-	page := clitest.Read(t, inCheckout("docs/testnet.md"))
+func TestManualExplainsEveryFieldOfAnAcceptedBlock(t *testing.T) {
+	page := clitest.Read(t, inCheckout("docs/log-messages.md"))
 	for pair := range slices.Chunk(arrival.Accepted{}.Attrs(), 2) {
 		if !strings.Contains(page, fmt.Sprintf("\n| `%s` |", pair[0])) {
-			t.Errorf("docs/testnet.md has no row for %s", pair[0])
+			t.Errorf("docs/log-messages.md has no row for %s", pair[0])
 		}
 	}
 }

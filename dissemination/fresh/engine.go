@@ -58,9 +58,10 @@ func ParseMode(s string) (m Mode, err error) {
 // Config configures an Engine. The zero value of a field means its default.
 type Config struct {
 	Mode Mode
-	// Fanout is the number of random neighbours to which an announcement is relayed. Zero means min(neighbours, ⌈ln
-	// members⌉ + 7). With a fan-out of f, an announcement misses members·e^−f peers on average. So with the default,
-	// about one announcement in a thousand misses a peer, whatever the size of the network.
+	// Fanout is the number of random neighbours to which an announcement is relayed. Zero means the default. In a full
+	// mesh, the producer then tells all neighbours, and each of them three more. Elsewhere it is usually ⌈ln members⌉ + 7:
+	// a fan-out of f misses members·e^−f peers on average, so about one announcement in a thousand misses a peer, whatever
+	// the size of the network. The specification has all cases.
 	Fanout int
 	// PullEvery is the mean interval between periodic pulls. Zero means DefaultPullEvery.
 	PullEvery time.Duration

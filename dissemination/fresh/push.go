@@ -10,8 +10,8 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// extraAnnouncements is the number of neighbours to which a peer in a full mesh relays the announcement of a coded
-// block if the announcement came from the producer (a guess). The producer itself announces the block to all its
+// extraAnnouncements is the number of neighbours to which a peer in a full mesh relays the announcement of a small or
+// coded block if the announcement came from the producer (a guess). The producer itself announces the block to all its
 // neighbours. The relayed announcements reach peers that are not connected to the producer, and peers to which the
 // producer's announcement was lost.
 const extraAnnouncements = 3

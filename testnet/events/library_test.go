@@ -36,13 +36,13 @@ func TestSoakLoadScenariosKeepTheirChecks(t *testing.T) {
 	}
 }
 
-// knownLimits has the bounds of "Known limits" in docs/benchmarks.md that a scenario's checks cannot express.
+// knownLimits has the bounds of "Known limits" in docs/benchmarks.md that a scenario's checks cannot express, each with its missed goal.
 var knownLimits = map[string][]seeds.Bound{
-	"cut-wide":          {seeds.Rejoin.AtMost(11_000, 19_000)},
-	"firewall-overload": {seeds.NewLeaders.AtMost(2, 4)},
-	"loss-large":        {seeds.Refused.AtMost(0, 1000)},
-	"slow-links-burst":  {seeds.AllP99.AtMost(72_000, 120_000), seeds.Refused.AtMost(130, 160)},
-	"sparse-narrow":     {seeds.NewLeaders.AtMost(4, 8)},
+	"cut-wide":          {seeds.Rejoin.AtMost(11_000, 19_000)},                                  // 11 s, which the median of these seeds misses
+	"firewall-overload": {seeds.NewLeaders.AtMost(2, 4)},                                        // no new leader
+	"loss-large":        {seeds.Refused.AtMost(0, 1000)},                                        // nothing refused in any run
+	"slow-links-burst":  {seeds.AllP99.AtMost(72_000, 120_000), seeds.Refused.AtMost(130, 160)}, // a p99 of 30 s
+	"sparse-narrow":     {seeds.NewLeaders.AtMost(4, 8)},                                        // no new leader
 }
 
 const loadScenarios = "../bench/load/"

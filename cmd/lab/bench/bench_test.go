@@ -289,33 +289,18 @@ func TestDocumentsShowTheCommittedResults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all string
-	for _, file := range []string{"README.md", "docs/benchmarks.md"} {
-		page, err := os.ReadFile("../../../" + file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if want, err := withTables(string(page), committed.Runs); err != nil || want != string(page) {
-			t.Errorf("%s: the tables are not those of the results (%v): run lab bench --tables --update", file, err)
-		}
-		all += string(page)
+	text, err := os.ReadFile("../../../docs/benchmarks.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	page := string(text)
+	if want, err := withTables(page, committed.Runs); err != nil || want != page {
+		t.Errorf("the tables are not those of the results (%v): run lab bench --tables --update", err)
 	}
 	for name := range pageTables {
-		if !strings.Contains(all, "<!-- lab bench: "+name+" -->\n\n|") {
+		if !strings.Contains(page, "<!-- lab bench: "+name+" -->\n\n|") {
 			t.Errorf("no document has the table %q", name)
 		}
-	}
-}
-
-func TestHeadlineHasOnlyMedians(t *testing.T) {
-	measured := row{Ranges: map[string][2]outcome.Figure{"p99_ms": {390, 450}, "redundancy": {1.1, 1.3}}}
-	measured.Protocol, measured.P99, measured.Redundancy = "grapevine", 400, 1.18
-	runs := []result{{run: run{Headline: true}, Rows: []row{measured}}, {Rows: []row{measured}}}
-
-	const page = "<!-- lab bench: headline of blocks -->\n\n"
-	const want = page + "| protocol | p99 | copies |\n| --- | ---: | ---: |\n| grapevine | 0.40 s | 1.18 |\n"
-	got, err := withTables(page, runs)
-	if err != nil || got != want {
-		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }

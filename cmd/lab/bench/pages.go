@@ -16,10 +16,9 @@ var generated = regexp.MustCompile(`(?m)^<!-- lab bench: (.+) -->\n\n(?:\|.*\n)*
 
 // pageTables has the generated tables by their names.
 var pageTables = map[string]func(io.Writer, []result) error{
-	"transactions":       writeTransactions,
-	"blocks":             writeOverview,
-	"headline of blocks": writeBlockHeadline,
-	"published":          writePublished,
+	"transactions": writeTransactions,
+	"blocks":       writeOverview,
+	"published":    writePublished,
 }
 
 // updatePages rewrites the generated tables in Markdown files.
@@ -63,16 +62,6 @@ func writeTransactions(w io.Writer, runs []result) error {
 
 func writePublished(w io.Writer, runs []result) error {
 	return report.WriteMarkdown(w, comparedColumns, 2, linesOf(runs, func(r result) bool { return r.Published != nil }))
-}
-
-// writeBlockHeadline writes the README's table. It has only medians, since the overview has the ranges and the seeds.
-func writeBlockHeadline(w io.Writer, runs []result) error {
-	columns := []report.Column[line]{
-		{Head: "protocol", Cell: func(l line) string { return l.Protocol }},
-		{Head: "p99", Cell: func(l line) string { return seconds(l.P99) }},
-		{Head: "copies", Cell: func(l line) string { return l.Redundancy.Times() }},
-	}
-	return report.WriteMarkdown(w, columns, 1, linesOf(runs, func(r result) bool { return !r.Transactions && r.Headline }))
 }
 
 // overviewProtocols are the columns of the overview.

@@ -44,9 +44,8 @@ type run struct {
 	Picture string `json:"picture,omitempty"`
 	// Seeds is the number of seeds with which an update repeats the run; zero means usualSeeds.
 	Seeds int `json:"seeds,omitempty"`
-	// Transactions says that the run has users' transactions. Headline puts a run without them into the README.
+	// Transactions says that the run has users' transactions.
 	Transactions bool `json:"transactions,omitempty"`
-	Headline     bool `json:"headline,omitempty"`
 	// Unlisted says that no document shows the run. Only such a run may keep the results of an earlier release.
 	Unlisted bool `json:"unlisted,omitempty"`
 }

@@ -11,10 +11,12 @@ import (
 	"testing"
 
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 )
 
 var (
 	fenced  = regexp.MustCompile("(?ms)^```.*?^```$")
+	alias   = regexp.MustCompile(`<a id="([^"]+)"></a>`)
 	linked  = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	unnamed = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
@@ -40,11 +42,14 @@ func deadLinks(page, text string, read func(string) ([]byte, error)) []string {
 	return out
 }
 
-// anchors returns the names that GitHub gives to a page's headings.
+// anchors returns the names that GitHub gives to a page's headings, and the former names that the page keeps.
 func anchors(text string) []string {
 	var out []string
 	for _, m := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
 		out = append(out, strings.ReplaceAll(unnamed.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	for _, m := range alias.FindAllStringSubmatch(text, -1) {
+		out = append(out, m[1])
 	}
 	return out
 }
@@ -82,6 +87,34 @@ func TestDocumentsLinkToWhatIsThere(t *testing.T) {
 		}
 		for _, dead := range deadLinks(filepath.ToSlash(page), string(text), readPath) {
 			t.Error(dead)
+		}
+	}
+}
+
+// Others have linked to the sections of a release's manual. A section that is renamed keeps its name as <a id="NAME"></a>.
+func TestReleasedLinks(t *testing.T) {
+	var now []string
+	pages := slices.Concat([]string{"README.md"}, testkit.Must(dirglob.Match("docs", "*.md")), testkit.Must(dirglob.Match("docs/spec", "*.md")))
+	for _, page := range pages {
+		for _, anchor := range anchors(string(testkit.Must(os.ReadFile(page)))) {
+			now = append(now, filepath.ToSlash(page)+"#"+anchor)
+		}
+	}
+	if *record != "" {
+		dir := filepath.Join("testdata", "released", *record)
+		testkit.NoError(t, os.MkdirAll(dir, 0o755))
+		testkit.NoError(t, os.WriteFile(filepath.Join(dir, "links.txt"), []byte(strings.Join(now, "\n")+"\n"), 0o644))
+	}
+
+	releases := testkit.Must(dirglob.Match("testdata/released", "*/links.txt"))
+	if len(releases) == 0 {
+		t.Fatal("no release has recorded its links")
+	}
+	for _, release := range releases {
+		for link := range strings.FieldsSeq(string(testkit.Must(os.ReadFile(release)))) {
+			if !slices.Contains(now, link) {
+				t.Errorf("%s has %s, which leads nowhere now", release, link)
+			}
 		}
 	}
 }

@@ -1,8 +1,5 @@
-# The experiments with gossip, in a directory that is laid out like the archive. Which way wins a race depends on the machine, so the
-# assertions are about the ways that a mode rules out, and about outcomes.
-mkdir bin scripts
-ln -s "$(type -P peer)" bin
-cp "$ROOT/scripts/testnet.sh" scripts
+# The experiments with gossip. Which way wins a race depends on the machine, so the assertions are about the ways that a mode rules out, and
+# about outcomes.
 
 # none_by WAY N succeeds if none of the last N blocks has reached a peer in this way.
 none_by() {
@@ -56,4 +53,6 @@ eventually sees 0 peer-6 alive
 
 run docs/gossip.md#a-newcomer 1 >block.out
 printed 'neighbour up  peer=peer-3' 'neighbour up  peer=peer-0' 'height=146 '
-run docs/gossip.md#a-newcomer 2
+
+run docs/gossip.md#the-replay 1
+grep -c 'fan-out 1\|fanout 1' gossip.html

@@ -1,18 +1,14 @@
-# The README's commands and the tour. The programs are built from the checkout into this directory, which is then laid out like the archive.
-go() { command go -C "$ROOT" "${@/#bin\//$PWD/bin/}"; }
-run docs/testnet.md#a-testnet-on-this-machine 1
-mkdir scripts
-cp "$ROOT/scripts/testnet.sh" scripts
-
-run README.md#start-here 1
-run README.md#start-here 2
-
-run docs/testnet.md#a-tour 1
-run docs/testnet.md#a-tour 2
-run docs/testnet.md#a-tour 3
+# The tour of a testnet.
+follow docs/testnet.md#a-tour 1
+follow docs/testnet.md#a-tour 2
 run docs/testnet.md#reading-the-logs 1
-run docs/testnet.md#how-blocks-have-spread 1
-run docs/testnet.md#peers-come-and-go 1
-run docs/testnet.md#the-leader-fails 1
-run docs/testnet.md#the-leader-fails 2
+follow docs/testnet.md#peers-come-and-go 1
+run docs/testnet.md#how-blocks-have-spread 1 >block.out
+grep -E '^8 peers, height 3: the ledgers agree' block.out
+grep -E '^block 3 .* has reached 7 of 7 peers' block.out
+run docs/testnet.md#changing-the-gossip 1 >block.out
+grep 'block pushed  height=4 ' block.out
 follow docs/testnet.md#links 1
+run docs/testnet.md#the-leader-fails 1
+run docs/testnet.md#the-leader-fails 2 >block.out
+grep -E 'expected transactions exactly once: +yes' block.out

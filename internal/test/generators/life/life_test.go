@@ -27,6 +27,21 @@
 //     snapshot, and each peer proves a result (snapshots_test.go).
 //   - Despite mishaps with the state (mishaps_test.go), and with operators who do whatever a status advises (advice_test.go), the right
 //     state can always be rebuilt (copies_test.go), and in the end all replicas have it.
+//
+// Some lives have further faults. A flag of the test gives them to all:
+//
+//   - With -outages (otherwise one life in five), the only bootstrap peer is gone, members only dial out, orderers stop, and sites or
+//     links are cut. Pools and disks are small, backlogs are large, and limits are lowered.
+//   - With -snapshots (otherwise some lives without outages), applications lose their state, processes are killed within snapshots and
+//     restores, and chunks are damaged.
+//   - With -mishaps (otherwise three in ten), restores fail, states are put back, an orderer executes a block wrongly, and disks are
+//     tight. No correct replica may be told that it has diverged.
+//
+// For example:
+//
+//	go test -v -run TestLargeLives -timeout 0 ./internal/test/generators/life -mishaps -explore.all -explore.for 30m
+//
+// A new operator action needs a row in [actions], and a new remedy in a status needs one in [remedies].
 package life
 
 import (

@@ -25,6 +25,11 @@
 // honest transactions, in the heap and upload of honest peers, and in depositions of correct leaders. A harm counts if three pairs of runs
 // show it. To add a strategy, describe it in lastingcases_test.go, and carry it out in strategies_test.go.
 //
+// The member signs blocks that nobody proposes, floods through relays, holds a slot or reads slowly: as a plain member, or with BFT as an
+// orderer that leads or follows, also across restarts and changes of the rules. If it has short links, the other run gives it ordinary ones.
+// All peers share one heap. So the test takes the mean of its growth, and stops the three peers that have exchanged the most with the
+// member, to see how much each of them frees.
+//
 // A third generator (state_test.go) gives all peers an application with snapshots. The member alters its answers of state/1, and floods
 // others with requests (statefaults_test.go). Snapshots must still be certified and results proved, a newcomer must restore the right
 // state from unaltered bytes, and no honest peer may be penalized or convicted.

@@ -1,7 +1,5 @@
 #!/usr/bin/env bash
-# Takes the README's picture of the page that every node serves: of a testnet of seven real peers on emulated links, under some load.
-# Four of them order, so a block arrives before it is final. The small fan-out makes blocks take several hops.
-# Two peers are cut off and catch up, and then a third is cut off.
+# Takes the README's picture of the page that every peer serves. It runs the commands of the README's quick start, from its text.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,7 +9,7 @@ Usage: scripts/screenshot.sh [FILE]
 
   FILE        where the picture goes (default docs/page.png)
 
-Needs Go, curl, and chromium or google-chrome. It takes about two minutes.
+Needs Go, curl, and chromium or google-chrome. It takes about a minute.
 
 Example:
   scripts/screenshot.sh /tmp/page.png
@@ -33,28 +31,32 @@ for browser in chromium chromium-browser google-chrome ''; do
 done
 
 go build -o bin/peer ./cmd/peer
+export PATH=$PWD/bin:$PATH
+readme=$PWD/README.md
+file=$(realpath -m -- "$file")
 dir=$(mktemp -d)
-load=
-trap '[[ -z $load ]] || kill "$load"; bin/peer testnet down --dir "$dir/net" >/dev/null; rm -rf -- "$dir"' EXIT
-api=$(bin/peer testnet up -n 7 --orderers 4 --latency 50ms --bandwidth 20mbit --fanout 2 --dir "$dir/net" | sed -n 's/^1  *\([^ ]*\).*/\1/p')
-bin/peer testnet load --rate 0.7 --through 0 --duration 5m --dir "$dir/net" >/dev/null 2>&1 &
-load=$!
+cd "$dir"
+trap 'peer testnet down >/dev/null; rm -rf -- "$dir"' EXIT
+
+# quick_start N prints the commands of that block of "Start here".
+quick_start() {
+	awk -v wanted="$1" '
+		/^## / { is_inside = $0 == "## Start here" }
+		is_inside && /^```/ { fences++; is_session = $0 == "```console"; next }
+		is_inside && fences == 2 * wanted - 1 && (!is_session || sub(/^\$ /, ""))
+	' "$readme"
+}
+
+page=$(quick_start 2 | bash -e | sed -n 's/^Watch it in a browser: //p')
 
 # Peers report only while somebody watches. The stream ends with the testnet.
-curl --silent --noproxy '*' "http://$api/v1/arrivals" >/dev/null &
+curl --silent --noproxy '*' "${page}v1/arrivals" >/dev/null &
+quick_start 3 | bash -e >/dev/null
 
-sleep 12
-bin/peer testnet cut 5 6 --dir "$dir/net" >/dev/null
-sleep 38 # until the connections have ended, and no push waits in them
-bin/peer testnet heal --dir "$dir/net" >/dev/null
-sleep 18
-bin/peer testnet cut 4 --dir "$dir/net" >/dev/null
-sleep 15
+# The picture shows the last block that has needed a pull, paused during the second hop of its push.
+height=$(peer testnet logs | sed -n 's/.*block accepted  height=\([0-9]*\) .*via=pull.*/\1/p' | tail -n 1)
 
-# The picture pauses the last block that came to a peer by a second hop of push, before that hop ends.
-height=$(bin/peer testnet logs --dir "$dir/net" | sed -n 's/.*block accepted  height=\([0-9]*\) .*via=push.*hop=1 .*/\1/p' | tail -n 1)
-
-"$browser" --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$dir/browser" --window-size=1200,1119 \
-	--virtual-time-budget=9000 --screenshot="$dir/page.png" "http://$api/#block/$height/90" 2>"$dir/log" || { cat "$dir/log" >&2 && exit 1; }
+"$browser" --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$dir/browser" --window-size=1366,712 \
+	--virtual-time-budget=9000 --screenshot="$dir/page.png" "$page#block/$height/90" 2>"$dir/log" || { cat "$dir/log" >&2 && exit 1; }
 mv "$dir/page.png" "$file"
 echo "$file: $(wc -c <"$file") bytes"

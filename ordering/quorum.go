@@ -211,7 +211,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	case now.Sub(q.firstAnswer) < discoveryTime:
 		return errors.New("the first peers have just answered: it looks for others")
 	case len(a.missing) > 0 && now.Sub(q.firstAnswer) < unreachableWait:
-		return fmt.Errorf("it waits for %s to answer, for at most %v", clearance.NameList(a.missing), unreachableWait)
+		return q.awaitsMinority(a)
 	}
 	if q.Growing {
 		q.goal = &goal{signed: signedHeight, claimed: max(highestClaim(others), highestClaim(above)), since: now}
@@ -222,12 +222,24 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	return nil
 }
 
+// canRetire reports whether only the stored neighbours name the missing peers. One of several orderers may miss the other orderers instead.
+func (q *StartupQuorum) canRetire() bool { return !q.Listed && !q.Growing }
+
+// awaitsMinority returns why an orderer waits briefly although the majority has answered. A retired member shows nowhere else before a restore.
+func (q *StartupQuorum) awaitsMinority(a answers) error {
+	reason := fmt.Sprintf("it waits for %s to answer, for at most %v", clearance.NameList(a.missing), unreachableWait)
+	if !q.canRetire() {
+		return errors.New(reason)
+	}
+	return clearance.Unanswered{Reason: reason, CanRetire: true}
+}
+
 // nobodyHasAnswered returns why an orderer without neighbours waits.
 func (q *StartupQuorum) nobodyHasAnswered(a answers) error {
 	const cause = "no other peer has answered yet"
 	switch {
 	case a.expected > 1:
-		return clearance.Unanswered{Reason: cause + "; start " + clearance.NameList(a.missing), Height: q.height}
+		return clearance.Unanswered{Reason: cause + "; start " + clearance.NameList(a.missing), Height: q.height, CanRetire: q.canRetire()}
 	case q.Byzantine:
 		return clearance.Unanswered{Reason: cause + "; start the other orderers", Height: q.height}
 	}
@@ -245,7 +257,7 @@ func (q *StartupQuorum) checkEnough(a answers, partialMesh bool) error {
 		}
 		reason := fmt.Sprintf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; start them, or if they run, let them connect to this peer",
 			a.expectedReachable, a.expected, source, clearance.NameList(a.missing))
-		return clearance.Unanswered{Reason: reason, Height: q.height, CanRetire: !q.Listed}
+		return clearance.Unanswered{Reason: reason, Height: q.height, CanRetire: q.canRetire()}
 	case partialMesh && 2*a.connected <= q.Degree:
 		return fmt.Errorf("%d peers have answered, itself included, want most of the %d that it keeps connections to", a.connected, q.Degree)
 	}

@@ -93,8 +93,13 @@ func TestStartupQuorum(t *testing.T) {
 			{0, 5, 0, []Member{here("new", 0), knew("a", false), knew("b", false)}, "1 of the 3 peers that this home knew last"},
 			{time.Hour, 5, 0, []Member{here("new", 5), knew("a", false), knew("b", false)}, "missing are a, b; start them, or if they run, let them connect to this peer; if they will never run again, retire them"},
 			{2 * time.Hour, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, "just answered"},
-			{2*time.Hour + 9*time.Second, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, "waits for b"},
+			{2*time.Hour + 9*time.Second, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, "waits for b to answer, for at most 10s; if they will never run again, retire them"},
 			{2*time.Hour + 10*time.Second, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, ""}}},
+		"all that the home knew are gone": {StartupQuorum{}, []look{
+			{0, 5, 0, []Member{knew("a", false)}, "start a; if they will never run again, retire them"}}},
+		"one of several orderers cannot retire the others": {StartupQuorum{Growing: true}, []look{
+			{0, 5, 0, []Member{knew("a", false)}, "start a; the last resort"},
+			{0, 5, 0, []Member{knew("a", true), knew("b", false), knew("c", false)}, "let them connect to this peer; the last resort"}}},
 		"it was cut off with one that does not know the latest blocks": {StartupQuorum{}, []look{
 			{0, 5, 0, []Member{knew("a", true), knew("b", false), knew("c", false)}, "2 of the 4"},
 			{time.Hour, 5, 0, []Member{knew("a", true), knew("b", true), knew("c", false)}, "just answered"},

@@ -409,10 +409,11 @@ function bytesOf(bytes) {
  */
 function copyOf(bytes) {
   if (typeof bytes === "string") return bytes;
-  const copy = Object.setPrototypeOf(new Uint8Array(bytes), Object.getPrototypeOf(bytes));
 
+  // The copy inherits the fields of a program's own class from the original, since listing them would also visit each byte.
   const isBuiltIn = ["Uint8Array", "Buffer"].includes(bytes.constructor.name);
-  return isBuiltIn ? copy : Object.assign(copy, bytes); // copies the fields of the program's class, but also visits each byte
+  const prototype = isBuiltIn ? Object.getPrototypeOf(bytes) : bytes;
+  return Object.setPrototypeOf(new Uint8Array(bytes), prototype);
 }
 
 /**

@@ -1,10 +1,10 @@
 package account
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"grapevine/internal/text/errkind"
 	"grapevine/internal/text/logline"
@@ -16,6 +16,7 @@ type givenFile struct {
 	path         string
 	log          Log
 	starts       []start
+	containers   []container
 	read, unread int // lines
 }
 
@@ -23,23 +24,42 @@ type givenFile struct {
 func readGivenFile(path string) (*givenFile, error) {
 	f := &givenFile{path: path}
 	err := withContent(path, func(content io.Reader) error {
-		unparsed, err := report.ReadLines(0, &terminatedReader{Reader: content}, f.add)
-		f.unread += unparsed
-		return err
+		lines := bufio.NewScanner(content)
+		lines.Buffer(nil, 2*maxLine)
+		lines.Split(scanLineEnds)
+		for lines.Scan() {
+			f.add(lines.Bytes())
+		}
+		return lines.Err()
 	})
 	if err != nil {
 		return nil, err
 	}
+	f.sortByTime()
 
 	if sign := f.signOfSeveralPeers(); sign != "" {
-		const text = "%s has the lines of several peers, since %s: give a file for each peer, as from docker compose logs SERVICE or kubectl logs POD"
+		const text = "%s has the lines of several peers, since %s: give a file for each peer, as from docker compose logs SERVICE or " +
+			"kubectl logs POD, or from journalctl --since TIME if a machine was initialized again"
 		return nil, errkind.Refusedf(text, path, sign)
 	}
 	return f, nil
 }
 
-func (f *givenFile) add(line report.Line) {
-	if isOtherJSON := line.Msg == ""; isOtherJSON {
+// maxLine is more than the length of any line that a peer logs.
+const maxLine = 1 << 20
+
+// scanLineEnds is bufio.ScanLines, but keeps only the end of a very long line, such as the zeros that a truncation leaves.
+func scanLineEnds(data []byte, atEOF bool) (advance int, line []byte, err error) {
+	advance, line, err = bufio.ScanLines(data, atEOF)
+	if advance == 0 && len(data) >= 2*maxLine {
+		advance = maxLine
+	}
+	return advance, line, err
+}
+
+func (f *givenFile) add(raw []byte) {
+	line, err := report.ParseLine(0, raw)
+	if isOtherText := err != nil || line.Msg == ""; isOtherText {
 		f.unread++
 		return
 	}
@@ -47,8 +67,21 @@ func (f *givenFile) add(line report.Line) {
 	f.log.add(line)
 
 	var s start
-	if line.Msg == logline.NodeStarted && line.Decode(&s) == nil {
+	isStart := line.Msg == logline.NodeStarted && line.Decode(&s) == nil
+	if isStart {
 		f.starts = append(f.starts, s)
+	}
+	if isOfPeer := isStart || line.Fact != nil; isOfPeer { // other containers may log JSON too
+		f.noteContainer(raw, s.Peer)
+	}
+}
+
+// sortByTime undoes the order in which the parts of a log were joined.
+func (f *givenFile) sortByTime() {
+	slices.SortStableFunc(f.log.facts, func(a, b report.Fact) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(f.starts, func(a, b start) int { return a.Time.Compare(b.Time) })
+	if len(f.starts) > 0 {
+		f.log.firstStart = &f.starts[0]
 	}
 }
 
@@ -59,55 +92,4 @@ func (f *givenFile) unreadText() string {
 		text += ": want the peer's own JSON lines in UTF-8, as from docker logs or journalctl -o cat"
 	}
 	return text
-}
-
-// signOfSeveralPeers says what shows that the file is not of one peer, or returns "". Only a start names its peer.
-func (f *givenFile) signOfSeveralPeers() string {
-	for _, s := range f.starts {
-		if s.Peer != "" && s.Peer != f.log.ID {
-			return fmt.Sprintf("both %s and %s start in it", f.log.ID, s.Peer)
-		}
-	}
-
-	// Rotated files may have been joined in any order, and may overlap.
-	facts := slices.SortedStableFunc(slices.Values(f.log.facts), func(a, b report.Fact) int { return a.Time.Compare(b.Time) })
-	previous := map[uint64]report.Fact{} // by height
-	for _, fact := range facts {
-		earlier, isRepeated := previous[fact.Height]
-		isSameLine := earlier.Time.Equal(fact.Time) && earlier.Latency == fact.Latency
-		if isRepeated && !isSameLine && !f.restartsBetween(earlier.Time, fact.Time) {
-			return fmt.Sprintf("block %d is accepted twice without a restart", fact.Height)
-		}
-		previous[fact.Height] = fact
-	}
-	return ""
-}
-
-// startDelay is how much later than its first block a peer may log its start.
-const startDelay = time.Second
-
-func (f *givenFile) restartsBetween(first, second time.Time) bool {
-	return slices.ContainsFunc(f.starts, func(s start) bool { return s.Time.After(first) && s.Time.Before(second.Add(startDelay)) })
-}
-
-// terminatedReader ends a last line that lacks its newline.
-type terminatedReader struct {
-	io.Reader
-	isInLine bool
-}
-
-func (r *terminatedReader) Read(p []byte) (int, error) {
-	n, err := r.Reader.Read(p)
-	if n > 0 {
-		r.isInLine = p[n-1] != '\n'
-	}
-
-	switch {
-	case err != io.EOF || !r.isInLine:
-		return n, err
-	case n > 0: // the next call finds the end again
-		return n, nil
-	}
-	r.isInLine = false
-	return copy(p, "\n"), nil
 }

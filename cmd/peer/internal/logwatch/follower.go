@@ -23,7 +23,7 @@ type logFollower struct {
 	known  fs.FileInfo // the file to which offset refers; nil: not opened yet
 
 	selection selection // of the lines before offset
-	answer    *entry    // a line that was read, and waits behind its pull
+	held      []*entry  // selected lines that an earlier pull may still precede
 
 	file   *os.File // nil: there is nothing to read
 	reader bufio.Reader
@@ -87,6 +87,20 @@ func (l *logFollower) next(isLastRead bool) ([]byte, error) {
 	}
 	l.offset += int64(len(line))
 	return bytes.TrimRight(line, "\r\n"), nil
+}
+
+// hold appends a line to the held ones, and inserts its pull by time.
+func (l *logFollower) hold(e *entry) {
+	l.held = append(l.held, e)
+	if e.pull == nil {
+		return
+	}
+
+	at := len(l.held) - 1
+	for at > 0 && l.held[at-1].Time.After(e.pull.Time) {
+		at--
+	}
+	l.held = slices.Insert(l.held, at, e.pull)
 }
 
 // seekTail skips all but the last lines of the log, unless their number is negative. A last line without an end counts if next will return it.

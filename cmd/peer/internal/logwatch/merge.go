@@ -29,7 +29,7 @@ type entry struct {
 	action *actionlog.Action // unless it is nil, only the time is set beside it
 }
 
-// merger reads the logs of a testnet in the order of their times. It holds one line of each log.
+// merger reads the logs of a testnet in the order of their times. It holds a bounded number of lines of each log.
 type merger struct {
 	dir    string
 	only   []int // the peers whose logs are read; none: all
@@ -187,19 +187,33 @@ func (m *merger) read(ctx context.Context, isLastRead bool, show func(*entry) er
 	return nil
 }
 
-// next returns the next line of a log that is shown, or nil at its end.
+// pullLookahead is how many selected lines of a log may lie between a pull and its answer.
+const pullLookahead = 1024
+
+// next returns the next line of a log that is shown, or nil at its end. A filter of heights selects a pull only at its answer, so later
+// lines are held back.
 func (m *merger) next(l *logFollower, isLastRead bool) (*entry, error) {
-	if answer := l.answer; answer != nil {
-		l.answer = nil
-		return answer, nil
+	if m.filter.Heights == (Heights{}) {
+		return m.nextSelected(l, isLastRead)
 	}
 
-	e, err := m.nextSelected(l, isLastRead)
-	if e != nil && e.pull != nil {
-		l.answer = e
-		return e.pull, nil
+	for len(l.held) < pullLookahead {
+		e, err := m.nextSelected(l, isLastRead)
+		if err != nil {
+			return nil, err
+		}
+		if e == nil {
+			break
+		}
+		l.hold(e)
 	}
-	return e, err
+
+	if len(l.held) == 0 {
+		return nil, nil
+	}
+	e := l.held[0]
+	l.held = l.held[1:]
+	return e, nil
 }
 
 // nextSelected returns the next line of a log that the filter selects, or nil at its end.

@@ -47,6 +47,17 @@ func TestAHeightSelectsThePullThatBroughtItsBlock(t *testing.T) {
 	}
 }
 
+func TestPullsAreShownInTheOrderOfTime(t *testing.T) {
+	first := logLine(1, "INFO", `"pull sent","to":"a"`) + logLine(2, "INFO", `"pull sent","to":"b"`) +
+		logLine(4, "INFO", `"pull answered","from":"b","height":23`) + logLine(5, "INFO", `"block pushed","height":23`) +
+		logLine(6, "INFO", `"pull answered","from":"a","height":23`)
+	second := logLine(3, "INFO", `"block pushed","height":23`)
+
+	if got := selectedHours(t, Filter{Heights: Heights{23, 23}}, -1, first, second); got != "123456" {
+		t.Errorf("got the hours %s", got)
+	}
+}
+
 func TestEventsOmitTheJoinsOfFounders(t *testing.T) {
 	first := logLine(1, "INFO", `"member has joined","peer":"12D3KooW1"`) + logLine(2, "INFO", `"more members have changed","joined":9`) +
 		logLine(3, "INFO", `"more members have changed","joined":9,"dead":1`)

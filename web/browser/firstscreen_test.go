@@ -74,3 +74,30 @@ func TestReplayHasRoomForCloseEventsAndLongTimes(t *testing.T) {
 	p.await(t, `[...document.querySelectorAll("#block-line text")].every(e => e.getBoundingClientRect().right <= e.ownerSVGElement.getBoundingClientRect().right)`)
 	p.wantNoTrouble(t)
 }
+
+func TestReplayLosesNoEvent(t *testing.T) {
+	if os.Getenv("GRAPEVINE_BROWSER") == "" {
+		t.Skip("scripts/test.sh browser runs it")
+	}
+	run := web.Run{Peers: []web.Peer{{Name: "peer 0"}}}
+	for i := range 2 {
+		run.Blocks = append(run.Blocks, web.Block{Height: uint64(i + 1), ID: "ab", At: float64(i)})
+		run.Arrivals = append(run.Arrivals, web.Arrival{Block: i, Way: "own", From: -1})
+	}
+	for _, text := range []string{"stop all", "link loss 5%", "set mode pull", "start all"} {
+		run.Events = append(run.Events, web.Event{Text: text})
+	}
+	for i := range 40 {
+		run.Events = append(run.Events, web.Event{At: 1, Text: fmt.Sprint("set fanout ", i+1)})
+	}
+
+	p := openPage(t)
+	p.resize(t, laptopWidth, laptopHeight)
+	p.visit(t, replayAddress(t, run))
+	p.awaitText(t, "#grid-labels", "stop all; link loss 5%; set mode pull; start all")
+	p.awaitText(t, "#grid-labels", "set fanout 1 and 39 other events")
+	p.await(t, `document.getElementById("grid-events").open = true`)
+	p.awaitText(t, "#grid-events", "Before block 2: set fanout 1; set fanout 2;")
+	p.awaitText(t, "#grid-events", "set fanout 40")
+	p.wantNoTrouble(t)
+}

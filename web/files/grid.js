@@ -100,6 +100,7 @@ export class Grid {
 		this.#drawCursor();
 		this.#drawButtons(range);
 		drawLegend(countStates(rows));
+		drawEvents(flags);
 	}
 
 	/** @returns {Range} All heights that the grid can show: those of a recording, or as many as the model keeps arrivals for. */
@@ -219,6 +220,17 @@ export class Grid {
 		const model = this.#model, block = model.block(height) ?? { height };
 		return told(partOf(model, member, block), model.misses(member, block, this.#source.now()), model.label);
 	}
+}
+
+/** @param {import("./gridframe.js").Flag[]} flags all of them, since the marks above the cells may lack room */
+function drawEvents(flags) {
+	const list = byId("grid-events"), heights = [...new Set(flags.map(flag => flag.height))];
+	list.hidden = !flags.length;
+
+	keep(list.querySelector("ul"), heights, height => height, () => make("li"), (item, height) => {
+		const texts = flags.filter(flag => flag.height === height).map(flag => flag.text);
+		write(item, `Before block ${count(height)}: ${texts.join("; ")}`);
+	});
 }
 
 /** @param {Map<string, number>} counts of the cells in sight, by state */

@@ -175,9 +175,8 @@ export class Frame {
 
 		for (const height of heights) {
 			const texts = flags.filter(flag => flag.height === height).map(flag => flag.text);
-			const whole = texts.length > 3 ? `${texts[0]} and ${things(texts.length - 1, "other event")}` : texts.join("; ");
 			const x = this.x(height) - 0.5;
-			const text = cutTo(whole, Math.floor((Math.max(x, right - x) - 5) / LETTER)), width = text.length * LETTER + 5;
+			const text = fittedEvents(texts, Math.floor((Math.max(x, right - x) - 5) / LETTER)), width = text.length * LETTER + 5;
 			const isLeft = x + width > right;
 			const start = isLeft ? x - width : x;
 
@@ -192,6 +191,18 @@ export class Frame {
 
 /** @type {(text: string, letters: number) => string} */
 const cutTo = (text, letters) => text.length > letters ? `${text.slice(0, letters - 1)}…` : text;
+
+/**
+ * Joins the texts of events, or counts all but the first if they do not fit.
+ * @param {string[]} texts
+ * @param {number} letters how many fit
+ * @returns {string}
+ */
+function fittedEvents(texts, letters) {
+	const whole = texts.join("; ");
+	if (whole.length <= letters || texts.length === 1) return cutTo(whole, letters);
+	return cutTo(`${texts[0]} and ${things(texts.length - 1, "other event")}`, letters);
+}
 
 /** @type {(text: string) => number} */
 const pillWidth = text => text.length * LETTER + 16;

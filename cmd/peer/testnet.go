@@ -176,7 +176,7 @@ func testnetUp() *cobra.Command {
 	out := cli.OutputFlag(cmd)
 	addLimits(cmd.Flags(), &cfg.Limits)
 	links := addLinkFlags(cmd.Flags())
-	cfg.Prepare = func(n *local.Network) error { return links.prepare(cmd.Context(), emulation.Dir(*dir), n) }
+	cfg.Prepare = func(n *local.Network) error { return links.prepare(cmd.Context(), *dir, n) }
 	var ofApp appDefinition
 	ofApp.addFlags(cmd.Flags())
 	s := defaultSettings()

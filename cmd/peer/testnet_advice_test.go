@@ -23,7 +23,7 @@ func linksAfter(t *testing.T, commands ...string) emulation.Dir {
 		set := new(pflag.FlagSet)
 		flags := addLinkFlags(set)
 		testkit.NoError(t, set.Parse(strings.Fields(command)))
-		testkit.NoError(t, flags.prepare(t.Context(), dir, &local.Network{Peers: []local.Peer{p, p}}))
+		testkit.NoError(t, flags.prepare(t.Context(), string(dir), &local.Network{Peers: []local.Peer{p, p}}))
 	}
 	return dir
 }

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/internal/p2p/emulation"
 	"grapevine/internal/p2p/link"
+	"grapevine/internal/text/actionlog"
 	"grapevine/internal/text/amount"
 	"grapevine/testnet/local"
 )
@@ -150,19 +151,31 @@ func defaultQueue(l link.Link) time.Duration {
 }
 
 // prepare gives a stopped testnet the links of the flags, if any was given. Healing returns to these links.
-func (f *linkFlags) prepare(ctx context.Context, dir emulation.Dir, n *local.Network) error {
+func (f *linkFlags) prepare(ctx context.Context, testnetDir string, n *local.Network) error {
 	if len(f.changes) == 0 {
 		return nil
 	}
+	dir := emulation.Dir(testnetDir)
 	describe := func(i int) (id, listen string) { return n.Peers[i].ID, n.Peers[i].Listen[0] }
 	if err := dir.Create(len(n.Peers), describe); err != nil {
 		return err
 	}
 
 	f.isForUp = true
-	_, err := dir.Change(ctx, func(t *emulation.Table) {
+	t, err := dir.Change(ctx, func(t *emulation.Table) {
 		t.Usual = f.changed(t.Usual)
 		f.apply(t, n.All())
 	})
-	return err
+	if err != nil {
+		return err
+	}
+
+	action := f.action(n.All())
+	action.Sides = t.Sides()
+	return actionlog.Record(testnetDir, action)
+}
+
+// action describes the change of some peers' links.
+func (f *linkFlags) action(peers []int) actionlog.Action {
+	return actionlog.Action{Kind: actionlog.Link, Peers: peers, Detail: strings.Join(f.given, ", ")}
 }

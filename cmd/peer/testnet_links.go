@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -67,8 +66,7 @@ without a flag remain. Between peers with different latencies, the mean applies.
 		if err != nil {
 			return err
 		}
-		action := actionlog.Action{Kind: actionlog.Link, Peers: peers, Detail: strings.Join(flags.given, ", ")}
-		return n.changeLinks(cmd, out, action, func(t *emulation.Table) { flags.apply(t, peers) })
+		return n.changeLinks(cmd, out, flags.action(peers), func(t *emulation.Table) { flags.apply(t, peers) })
 	})
 	return cmd
 }

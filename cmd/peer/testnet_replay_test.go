@@ -84,3 +84,20 @@ func TestReplayOmitsOnlyTheEndOfTheTestnet(t *testing.T) {
 		}
 	}
 }
+
+func TestReplayMarksTheSettingsFromBeforeItsFirstBlock(t *testing.T) {
+	at := func(ms int64) time.Time { return time.UnixMilli(1_900_000_000_000 + ms) }
+	all := []int{0, 1}
+	run := replayOf(t, &local.Network{Peers: make([]local.Peer, 2)}, []report.Fact{{Height: 1, ID: block.ID{1}, Via: arrival.Own, Time: at(0)}},
+		actionlog.Action{Time: at(-6), Kind: actionlog.Set, Peers: all, Detail: "mode push"},
+		actionlog.Action{Time: at(-5), Kind: actionlog.Start, Peers: all},
+		actionlog.Action{Time: at(-4), Kind: actionlog.Cut, Peers: []int{1}},
+		actionlog.Action{Time: at(-3), Kind: actionlog.Heal, Peers: []int{1}},
+		actionlog.Action{Time: at(-2), Kind: actionlog.Link, Peers: all, Detail: "loss 5%"},
+		actionlog.Action{Time: at(-1), Kind: actionlog.Heal, Peers: all},
+	).Runs[0]
+
+	if got, want := fmt.Sprint(run.Events), "[{0 set mode push} {0 link loss 5%} {0 heal all}]"; got != want {
+		t.Errorf("got the events %s, want %s", got, want)
+	}
+}

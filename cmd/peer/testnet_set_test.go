@@ -53,3 +53,15 @@ func TestSetChangesTheGossipOfRunningPausedAndStoppedPeers(t *testing.T) {
 	n.do(t, "set", "--fanout", "-1").Want(t, cli.ExitUsage, "0 to 1024")
 	n.do(t, "set", "9", "--fanout", "1").Want(t, cli.ExitNotFound, "0 to 3")
 }
+
+func TestFlagsOfUpAreRecordedAndShown(t *testing.T) {
+	testkit.Slow(t)
+	n := newTestnet(t, 2, "--mode", "push", "--catchup=false")
+	n.prints(t, "status", "gossip of each peer: mode push, fanout automatic, catchup false\n")
+
+	n.prints(t, "down")
+	n.prints(t, "up --fanout 0 --catchup --latency 3ms --timeout="+hang.String())
+	n.prints(t, "status", "mode push, fanout automatic\n")
+	n.prints(t, "logs --events",
+		">>> set peers 0, 1: catchup false, mode push\n", ">>> set peers 0, 1: catchup true, fanout automatic\n", ">>> link peers 0, 1: latency 3ms\n")
+}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,6 +81,7 @@ func testnetStatus() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		n.addCatchup(all.Peers)
 		return out.Write(cmd, all, func(w io.Writer) error {
 			err := report.WriteAligned(w, cli.Width(os.Stdout), peerColumns, all.Peers)
 			all.printGossip(w)
@@ -107,6 +109,17 @@ func (all testnetOverview) MarshalJSON() (_ []byte, err error) {
 		}
 	}
 	return json.Marshal(view)
+}
+
+// addCatchup adds to the gossip of peers that their config.toml turns catch-up off. The API does not tell it.
+func (n *network) addCatchup(peers []peerStatus) {
+	for i, p := range n.Peers {
+		stored := defaultSettings()
+		_, err := stored.loadFile(filepath.Join(p.Home, configFile))
+		if err == nil && !stored.Catchup && peers[i].gossip != "" {
+			peers[i].gossip += ", catchup false"
+		}
+	}
 }
 
 // printGossip prints the gossip settings of the peers that have answered. Peers with the same settings share a line.

@@ -84,6 +84,11 @@ func Up(ctx context.Context, cfg Config) (*Network, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.recordSettings(s.All(), cfg.Settings); err != nil {
+		s.unlock()
+		return nil, err
+	}
+
 	starts, err := s.Start(s.All())
 	if err == nil {
 		err = s.Await(ctx, starts)

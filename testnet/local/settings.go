@@ -54,19 +54,32 @@ func ChangeSettings(dir string, peers []int, settings map[string]string) error {
 		return errkind.Usagef("%s cannot change in an existing testnet", strings.Join(asFlags(fixed), " "))
 	}
 
-	var texts []string
-	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		texts = append(texts, key+" "+settings[key])
-	}
-	action := actionlog.Action{Kind: actionlog.Set, Peers: peers, Detail: strings.Join(texts, ", ")}
-
 	anyPeer := func(*Network, Peer) error { return nil }
 	return changePeers(dir, peers, anyPeer, func(n *Network) error {
-		if err := actionlog.Record(n.dir, action); err != nil {
+		if err := n.recordSettings(peers, settings); err != nil {
 			return err
 		}
 		return n.changeSettings(peers, settings)
 	})
+}
+
+// recordSettings records those of the settings that are changeableSettings as an action, if there are any.
+func (n *Network) recordSettings(peers []int, settings map[string]string) error {
+	var texts []string
+	for _, key := range slices.Sorted(maps.Keys(changeableSettings)) {
+		value, isGiven := settings[key]
+		if key == "fanout" && value == "0" {
+			value = "automatic"
+		}
+		if isGiven {
+			texts = append(texts, key+" "+value)
+		}
+	}
+
+	if len(texts) == 0 {
+		return nil
+	}
+	return actionlog.Record(n.dir, actionlog.Action{Kind: actionlog.Set, Peers: peers, Detail: strings.Join(texts, ", ")})
 }
 
 // Reload makes a running peer read its config.toml again. It must have answered a request since its start: earlier, the signal

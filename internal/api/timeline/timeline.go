@@ -20,16 +20,16 @@ const Forever = float64(math.MaxInt64)
 // maxNamed is the number of peers that an event's text lists. It counts them if there are more.
 const maxNamed = 4
 
-// Add adds actions, oldest first, to a run that has its peers, blocks and arrivals. Actions before the run's start only decide who is
-// away then.
+// Add adds actions, oldest first, to a run that has its peers, blocks and arrivals. Actions before the run's start decide who is
+// away then, and only those that change settings are events.
 func Add(run *web.Run, actions []actionlog.Action) {
 	isDown := map[int]bool{}
 	var connected []int // the side of a partition on which the chain continues; nil: there is no partition
 
 	for i, a := range actions {
 		at := offset(run, a.Time)
-		if at >= 0 {
-			run.Events = append(run.Events, web.Event{At: at, Text: text(a, len(run.Peers)-addedBy(actions[i:]))})
+		if at >= 0 || changesSettings(a, actions[:i]) {
+			run.Events = append(run.Events, web.Event{At: max(at, 0), Text: text(a, len(run.Peers)-addedBy(actions[i:]))})
 		}
 		if a.Sides != nil {
 			connected = mainSide(run, a.Sides, at, nextChangeOfSides(run, actions[i+1:]))
@@ -56,6 +56,13 @@ func Add(run *web.Run, actions []actionlog.Action) {
 			}
 		}
 	}
+}
+
+// changesSettings reports whether an action changes the gossip or the values of links.
+func changesSettings(a actionlog.Action, earlier []actionlog.Action) bool {
+	isLink := func(a actionlog.Action) bool { return a.Kind == actionlog.Link }
+	mayUndoLink := a.Kind == actionlog.Heal && slices.ContainsFunc(earlier, isLink)
+	return a.Kind == actionlog.Set || isLink(a) || mayUndoLink
 }
 
 // noteLeaving records the periods in which the others know that a peer has shut down.

@@ -55,4 +55,4 @@ run docs/gossip.md#a-newcomer 1 >block.out
 printed 'neighbour up  peer=peer-3' 'neighbour up  peer=peer-0' 'height=146 '
 
 run docs/gossip.md#the-replay 1
-grep -c 'fan-out 1\|fanout 1' gossip.html
+for mark in 'link latency 50ms' 'mode push"' 'set fanout 1' 'set fanout automatic'; do grep -c "$mark" gossip.html; done

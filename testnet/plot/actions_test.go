@@ -26,7 +26,7 @@ func TestReplayHasTheFaultsOfThePlan(t *testing.T) {
 	run := toReplay(o, nil)
 
 	const events = "[{1 cut peer 2} {2 kill peer 0} {3 heal peer 2} {4 start peer 0} {5 add peer 3}]"
-	const peers = "[{peer 0 [[2 4]] 0 []} {peer 1 [] 0 []} {peer 2 [[1 3]] 0 []} {peer 3 [] 5 []}]"
+	const peers = "[{peer 0 [[2 4]] 0 [] [] []} {peer 1 [] 0 [] [] []} {peer 2 [[1 3]] 0 [] [] []} {peer 3 [] 5 [] [] []}]"
 	if fmt.Sprint(run.Events) != events || fmt.Sprint(run.Peers) != peers {
 		t.Errorf("got %v and %v, want %s and %s", run.Events, run.Peers, events, peers)
 	}

@@ -59,6 +59,9 @@ type badgerStore struct {
 	// unverified has the tables that were not verified before Badger opened them; nil: there are none. Otherwise Badger does not compact.
 	unverified *tableCheck
 	reads      readTxns
+	// guard and gate watch the compactions: see compaction.go. They are nil if the store is only read.
+	guard *badgerfiles.Guard
+	gate  *shortageGate
 	// lacksSpace is why the store could not be opened for writing, so that it is a copy: see fulldisk.go. Otherwise it is nil.
 	lacksSpace error
 
@@ -97,7 +100,10 @@ func openDir(dir string, rules *chain.Rules, logger *slog.Logger) (*badgerStore,
 	}
 	s := &badgerStore{dir: dir, recovery: recovery, unverified: unverified, release: releaseNothing, log: newBadgerLog(logger),
 		commitTxn: (*badger.Txn).Commit, syncDir: durable.SyncDir, freeSpace: freeSpace}
-	if err := s.openDB(rules.Limits); err != nil {
+	if err = s.undoLastCompaction(); err == nil {
+		err = s.openDB(rules.Limits)
+	}
+	if err != nil {
 		return nil, errors.Join(err, unverified.close())
 	}
 	unverified.start(logger)
@@ -105,7 +111,7 @@ func openDir(dir string, rules *chain.Rules, logger *slog.Logger) (*badgerStore,
 }
 
 // openDB opens the database with memtables that are large enough for blocks within the given limits.
-func (s *badgerStore) openDB(l block.Limits) (err error) {
+func (s *badgerStore) openDB(l block.Limits) error {
 	s.commitSpace, s.closeSpace = commitSpace(l), uint64(2*memTableSize(l))
 	if err := s.checkFree(s.closeSpace + 2*reserveStep); err != nil { // Open checks the space for commits, after it has pruned the ledger
 		return fmt.Errorf("opening ledger: %w", err)
@@ -114,14 +120,14 @@ func (s *badgerStore) openDB(l block.Limits) (err error) {
 	if s.unverified != nil {
 		disableCompaction(&o)
 	}
-	if s.db, err = badger.Open(o); err != nil {
+	if err := s.openGuarded(o); err != nil {
 		return openError(s.dir, err)
 	}
 	if err := s.log.takeError(); err != nil {
-		return errors.Join(corruptError(s.dir, err), s.db.Close())
+		return errors.Join(corruptError(s.dir, err), s.closeBadger())
 	}
 	if err := errors.Join(s.checkBatchSize(l), s.syncChangedDir()); err != nil {
-		return errors.Join(fmt.Errorf("opening ledger %s: %w", s.dir, err), s.db.Close())
+		return errors.Join(fmt.Errorf("opening ledger %s: %w", s.dir, err), s.closeBadger())
 	}
 	return nil
 }
@@ -137,7 +143,7 @@ func (s *badgerStore) resize(l block.Limits) error {
 	if err := diskwatch.Check(s.dir); err != nil {
 		return err
 	}
-	err := s.log.limitRetries(s.db.Close)
+	err := s.log.limitRetries(s.closeBadger)
 	if err != nil || isVerified {
 		err = errors.Join(err, s.unverified.close())
 		s.unverified = nil
@@ -239,6 +245,9 @@ func (s *badgerStore) begin() (reader, func()) {
 			return err
 		}
 		item, err := txn.Get(key)
+		if err := s.guard.Confirm(); err != nil {
+			return err
+		}
 		if errors.Is(err, badger.ErrKeyNotFound) {
 			return errNoKey
 		}
@@ -268,6 +277,9 @@ func (s *badgerStore) eachKey(prefix []byte, fn func([]byte) bool) error {
 	defer end()
 	it := txn.NewIterator(badger.IteratorOptions{Prefix: prefix})
 	defer it.Close()
+	if err := s.droppedTable(); err != nil { // the iterator keeps the tables that it has now
+		return err
+	}
 	for it.Rewind(); it.Valid(); it.Next() {
 		if !fn(it.Item().Key()) {
 			return nil
@@ -281,7 +293,7 @@ func (s *badgerStore) eachKey(prefix []byte, fn func([]byte) bool) error {
 // Badger only logs an error if syncing the value log fails, it does not sync the directory after
 // it has created files, and it retries a failed write forever.
 func (s *badgerStore) commit(writes []write) error {
-	if err := cmp.Or(s.lacksSpace, s.unverified.damage()); err != nil {
+	if err := cmp.Or(s.lacksSpace, s.unverified.damage(), s.droppedTable()); err != nil {
 		return err
 	}
 	defer diskwatch.Begin(s.dir)()
@@ -330,7 +342,7 @@ func (w write) isInValueLog() bool {
 // checkSpace returns an error if there is too little free disk space for a commit.
 func (s *badgerStore) checkSpace() error { return s.checkFree(s.commitSpace) }
 
-// checkFree returns an error if less than so many bytes of disk space are free.
+// checkFree returns an error if less than so many bytes of disk space are free, or less than one inode for each MiB of them.
 func (s *badgerStore) checkFree(needed uint64) error {
 	free, err := s.freeSpace(s.dir)
 	if err != nil {
@@ -339,7 +351,7 @@ func (s *badgerStore) checkFree(needed uint64) error {
 	if free < needed {
 		return fmt.Errorf("%d MiB are free below %s, and writing needs %d: %w", free>>20, s.dir, needed>>20, errNoSpace)
 	}
-	return nil
+	return checkInodes(s.dir, needed>>20)
 }
 
 // syncChangedDir syncs the directory, if files in it were created or removed since the last
@@ -384,7 +396,7 @@ func (s *badgerStore) close() error {
 		return fmt.Errorf("%w: %d MiB are free below %s, and closing cleanly needs %d: make room; the next start recovers the ledger from its logs",
 			errStillOpen, free>>20, s.dir, s.closeSpace>>20)
 	}
-	return s.log.limitRetries(func() error { return errors.Join(s.unverified.close(), s.db.Close(), s.release()) })
+	return s.log.limitRetries(func() error { return errors.Join(s.unverified.close(), s.closeBadger(), s.release()) })
 }
 
 // openError converts an error of badger.Open. Badger does not wrap errors, so that openError has
@@ -442,6 +454,9 @@ func corruptError(name string, err error) error {
 	}
 	if errors.Is(err, errNoSpace) {
 		return fmt.Errorf("ledger %s: %w", name, err)
+	}
+	if errors.Is(err, badgerfiles.ErrDroppedTable) {
+		return fmt.Errorf("ledger %s: %w: %s", name, err, droppedTableRemedy)
 	}
 	if remedy := systemRemedy(err); remedy != "" {
 		return fmt.Errorf("ledger %s: %w: this is no damage to the data: %s", name, err, remedy)

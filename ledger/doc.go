@@ -84,6 +84,21 @@
 // Verify checks the whole ledger while no process has it open. It changes nothing, since Badger
 // opens copies of all files that it would write to.
 //
+// # Compaction
+//
+// Badger v4.9.6 loses keys if a compaction cannot create a table, for example for lack of inodes or file descriptors, or because
+// msync fails. In levels.go, subcompact has "defer inflightBuilders.Done(err)", which evaluates err while it is still nil. So the error of
+// table.CreateTable is dropped: the compaction reports success, logs nothing, and deletes its inputs. A fix has to defer a closure, and
+// also to keep the error of inflightBuilders.Do just above, which Finish then no longer returns. TestBadgerStillDropsTables
+// reproduces the fault with Badger alone, and fails with a release that has mended it.
+//
+// The ledger therefore keeps the inputs of a compaction until it has seen all outputs: see badgerfiles.Guard. If one is missing, all
+// reads and commits of that span fail, and so do Damaged and Close. The next Open finds the inputs, and removes the compaction from the
+// manifest. It does the same after a crash before the check, so it never has to judge whether keys are missing. Only Verify finds
+// keys that were lost without this guard.
+//
+// To make the case rare, a compaction waits while inodes or file descriptors are short, and a commit needs 64 free inodes.
+//
 // # Memory
 //
 // A span from which only old blocks are read takes about 0.2 MB of memory and 8 goroutines, once a block was read.

@@ -1,6 +1,9 @@
 package ledger
 
-import "syscall"
+import (
+	"math"
+	"syscall"
+)
 
 // freeSpace returns the number of bytes that a process can still write to the file system of dir.
 func freeSpace(dir string) (uint64, error) {
@@ -16,3 +19,13 @@ func freeSpace(dir string) (uint64, error) {
 }
 
 var statfs = syscall.Statfs // replaced in tests
+
+// freeInodes returns the number of files that can still be created on the file system of dir. It returns the greatest number if
+// there is no limit, or if it is unknown.
+func freeInodes(dir string) uint64 {
+	var s syscall.Statfs_t
+	if err := retryInterrupted(func() error { return statfs(dir, &s) }); err != nil || s.Files == 0 {
+		return math.MaxUint64
+	}
+	return s.Ffree
+}

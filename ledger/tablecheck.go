@@ -144,14 +144,19 @@ func removeMarks(dir string) error {
 
 // Damaged returns an error if the ledger has found a damaged table since Open returned, and Open would have refused the ledger for it. Open
 // leaves most of a large index to a check in the background. After damage, commits fail, and the next Open refuses the ledger.
+//
+// Damaged also returns an error if a compaction has dropped a table. Reads and commits then fail, and the next Open restores the table's keys.
 func (l *Ledger) Damaged() (err error) {
 	all := l.db.spans.list()
-	for _, s := range all[max(len(all)-2, 0):] {
+	for i, s := range all {
 		if !s.mu.TryRLock() { // the store is being opened or closed, for which an orderer's loop must not wait
 			continue
 		}
 		if db, ok := s.store.(*badgerStore); ok {
-			err = errors.Join(err, db.unverified.damage())
+			err = errors.Join(err, db.droppedTable())
+			if isReadByOpen := i >= len(all)-2; isReadByOpen {
+				err = errors.Join(err, db.unverified.damage())
+			}
 		}
 		s.mu.RUnlock()
 	}

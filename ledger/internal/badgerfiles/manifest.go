@@ -23,7 +23,8 @@ import (
 //
 // After a crash there may be tables that are not listed yet. Their content is still in other files:
 // in a write-ahead log if a memtable was being flushed, or in the listed tables that were being
-// compacted. The last record of the manifest may also be a torn write.
+// compacted. The last record of the manifest may also be a torn write. The result is that for the
+// manifest of WithoutLastCompaction, if there is one.
 func listedTables(dir string, closed bool) (listed, unlisted []uint64, err error) {
 	name := badger.ManifestFilename
 	raw, err := os.ReadFile(filepath.Join(dir, name))
@@ -45,6 +46,15 @@ func listedTables(dir string, closed bool) (listed, unlisted []uint64, err error
 	rest := raw[min(int(end), len(raw)):] // the bytes that Badger cannot read
 	if tornWrite := !closed && !hasRecord(rest); len(rest) > 0 && !tornWrite {
 		return nil, nil, fmt.Errorf("list of tables %s: the record at byte %d is damaged, and the %d bytes from there on were in use", name, end, len(rest))
+	}
+	if !closed {
+		last, err := undoableCompaction(dir, raw)
+		if err != nil {
+			return nil, nil, err
+		}
+		if last != nil {
+			last.undo(m.Tables)
+		}
 	}
 	paths, err := dirglob.Match(dir, "*.sst")
 	if err != nil {
@@ -97,13 +107,11 @@ func checkUnlisted(dir string, maxListed uint64, unlisted []uint64, logs []Log) 
 	return nil
 }
 
-// hasRecord reports whether b contains a complete record of a manifest, at any offset but 0. A record
-// has a header, which is the length of the content (4 bytes) and its CRC-32C (4 bytes), and the content.
+// hasRecord reports whether b contains a complete record of a manifest, at any offset but 0.
 func hasRecord(b []byte) bool {
-	const headerSize = 4 + 4
-	for at := 1; at+headerSize < len(b); at++ {
+	for at := 1; at+recordHeaderSize < len(b); at++ {
 		length, sum := binary.BigEndian.Uint32(b[at:]), binary.BigEndian.Uint32(b[at+4:])
-		content := b[at+headerSize:]
+		content := b[at+recordHeaderSize:]
 		if length == 0 || uint64(length) > uint64(len(content)) {
 			continue
 		}

@@ -22,9 +22,6 @@ type Lock struct {
 	err   error // the error of a failed write; the file then has either the old or the new state
 }
 
-// lockGrowth is how much the log of a lock grows before a new one replaces it. Backups copy all of it.
-const lockGrowth = 4 << 20
-
 // ErrNoLock is matched if there is no lock file.
 var ErrNoLock = errors.New("no orderer lock")
 
@@ -137,7 +134,7 @@ func (l *Lock) advance(b *block.Block) error {
 	}
 	if l.log == nil {
 		l.log = logfile.New(l.path, lockLogMagic, l.state.genesis)
-		l.log.Steps, l.log.Growth = l.steps, lockGrowth
+		l.log.Steps = l.steps
 	}
 	if err := l.log.Save(next, next); err != nil {
 		l.err = fmt.Errorf("writing orderer lock %s: %w; nothing more is signed until the node is started again", l.path, errors.Unwrap(err))

@@ -31,8 +31,8 @@ import (
 )
 
 // maxGrowth is how much a file grows before a new one replaces it. A new file has little more than the unsealed blocks, so
-// that its write takes about as long as that of a block.
-const maxGrowth = 64 << 20
+// that its write takes about as long as that of a block. The growth must be small beside the ledger's reserve, from which it is taken.
+const maxGrowth = 4 << 20
 
 // MaxRecords is the number of records after which a new file replaces one, so that it can be read in a fraction of a second.
 const MaxRecords = 10_000

@@ -71,3 +71,18 @@ func TestDeletedLogIsWrittenAgainWithTheWholeState(t *testing.T) {
 		t.Errorf("the next start finds %q, %v", records, err)
 	}
 }
+
+// The log shares its volume with the ledger, whose reserve it must leave free.
+func TestFileStaysSmall(t *testing.T) {
+	const blockSize, maxSize = 1 << 20, 6 << 20
+	f := New(filepath.Join(t.TempDir(), "log"), "TST\x01", block.ID{1})
+	defer f.Close()
+
+	content := text(strings.Repeat("x", blockSize))
+	for range 8 {
+		testkit.NoError(t, f.Save(content, content))
+		if f.Size() > maxSize {
+			t.Fatalf("the file has %d bytes", f.Size())
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -168,4 +169,24 @@ func TestNoRoomForRaisedLimits(t *testing.T) {
 		t.Errorf("the tip is %v, want %v", l.Tip(), b.Tip())
 	}
 	c.append(l, c.blocks[1])
+}
+
+// Badger truncates a write-ahead log when it has replayed it. If that start is killed, the next one cannot tell the memtable's size from the file's.
+func TestLargeKillAfterAReplayLeavesALedgerThatOpens(t *testing.T) {
+	c := newAmendableChain(t, genesis.Limits{MaxBlockTxs: 5})
+	l := c.open(t.TempDir())
+	c.append(l, c.change(chain.Step{Action: chain.SetMaxBlockTxs, Value: 10_000}))
+	for range 2 {
+		c.append(l, c.add(c.seal(c.tip, c.unsignedTxs(10_000, block.TxOverhead+1))))
+	}
+
+	dir := c.snapshot(l)
+	wal := scanOnlyLog(t, dir, "*.mem")
+	if err := os.Truncate(wal.Path, wal.ValidEnd); err != nil {
+		t.Fatal(err)
+	}
+
+	if tip := c.open(dir).Tip(); tip != c.tip {
+		t.Errorf("the tip is %v, want %v", tip, c.tip)
+	}
 }

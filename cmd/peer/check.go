@@ -128,7 +128,7 @@ func runChecks(cmd *cobra.Command, s *settings, home string) check.Lines {
 	if cli.Terminal(os.Stderr) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "checking, which takes up to 30 s if peers do not answer")
 	}
-	redirectStandardLog(slog.New(slog.DiscardHandler))
+	redirectStandardLog(slog.New(slog.DiscardHandler), func(failure error) { fmt.Fprintln(cmd.ErrOrStderr(), "peer check:", failure) })
 	return check.Run(cmd.Context(), check.Peer{Config: cfg, AppAddress: s.App, Agent: agent, HasEmulatedLink: link != nil})
 }
 

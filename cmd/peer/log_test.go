@@ -9,6 +9,7 @@ import (
 	"log"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -244,5 +245,22 @@ func TestFailedRunIsNotReportedTwice(t *testing.T) {
 	start.Flags().Set("log-format", "json")
 	if !logFailedStart(start, fmt.Errorf("wrapped: %w", runError{errors.New("disk")})) || log.Len() > 0 {
 		t.Errorf("said again: %s", &log)
+	}
+}
+
+// Badger ends the process by log.Fatal if an assertion fails. Its other lines are for debugging.
+func TestFatalErrorOfALibraryIsLogged(t *testing.T) {
+	const childVariable = "FATAL_LOG_CHILD"
+	if os.Getenv(childVariable) != "" {
+		defaultSettings().openLog(os.Stderr, new(slog.LevelVar))
+		log.Print("a detail")
+		log.Fatalf("%s", "Arena too small")
+	}
+
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), childVariable+"=1")
+	out, err := child.CombinedOutput()
+	if err == nil || !regexp.MustCompile(`ERROR.*Arena too small`).Match(out) || bytes.Contains(out, []byte("a detail")) {
+		t.Errorf("the process ends with %v, and has logged %q", err, out)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/dgraph-io/badger/v4/skl"
 	"golang.org/x/sync/errgroup"
 
 	"grapevine/internal/files/dirglob"
@@ -50,14 +51,33 @@ func RemoveEmptyLogs(dir string) error {
 // WALMemTableSize returns the size of the memtables that belonged to the write-ahead logs in a directory. It is half of a
 // log's size. Badger replays each log to a new memtable, which must not be smaller than the old one. The old memtable was
 // larger if the network had higher limits at that time.
+//
+// Badger truncates a log when it has replayed it. After a crash at that point, only the log's entries tell what they need.
 func WALMemTableSize(dir string) (size int64) {
 	logs, _ := dirglob.Match(dir, "*.mem") // Badger lists the directory next, and reports an error
 	for _, path := range logs {
 		if info, err := os.Stat(path); err == nil {
-			size = max(size, info.Size()/2)
+			size = max(size, info.Size()/2, truncatedLogNeeds(path, info.Size()))
 		}
 	}
 	return size
+}
+
+// truncatedLogNeeds returns a size of memtables that suffices for the entries of a truncated write-ahead log. For other logs, which end with
+// zeros, it returns 0. Errors are left to Badger.
+func truncatedLogNeeds(path string, size int64) int64 {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	var end [8]byte // of a transaction's end mark: digits and a checksum
+	if _, err := f.ReadAt(end[:], size-int64(len(end))); err != nil || end == [8]byte{} {
+		return 0
+	}
+
+	log, _ := ScanLog(path)
+	return log.ValidEnd + log.entries*int64(skl.MaxNodeSize)
 }
 
 // FillCopy puts a copy of each file in a store's directory, or a link to it, into copyDir. If the store was closed cleanly, Badger will write

@@ -47,6 +47,7 @@ type Log struct {
 	LastVersion  uint64           // version of the last complete transaction
 
 	firstVersion uint64 // version of the first complete transaction
+	entries      int64  // number of valid entries
 }
 
 // Entry is a key with its value.
@@ -96,6 +97,7 @@ func (s *Log) scanEntries(r *bufio.Reader) error {
 			return err
 		}
 		at += e.size
+		s.entries++
 		switch {
 		case e.meta&metaTxn != 0:
 			entryVersion := e.key[len(e.key)-versionSize:]

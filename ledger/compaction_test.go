@@ -238,20 +238,15 @@ func TestCommitNeedsFreeInodes(t *testing.T) {
 	}
 	c, dir := newChain(t, genesis.Limits{}), filepath.Join(disk, "ledger")
 	l := c.open(dir)
-	limitInodes := func(count int) {
-		if err := syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("nr_inodes=", count)); err != nil {
-			t.Fatal(err)
-		}
-	}
 
-	limitInodes(100)
+	limitInodes(t, disk, 100)
 	c.append(l, c.next(1, 10))
-	limitInodes(60)
+	limitInodes(t, disk, 60)
 	next := c.next(1, 10)
 	if err := l.Append(next); !errors.Is(err, errNoSpace) || !strings.Contains(err.Error(), "inodes are free below "+dir) {
 		t.Errorf("error is %v", err)
 	}
 
-	limitInodes(100)
+	limitInodes(t, disk, 100)
 	c.append(reopen(c, l, dir), next)
 }

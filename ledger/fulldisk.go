@@ -4,14 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"grapevine/chain"
-	"grapevine/durable"
-	"grapevine/internal/files/dirglob"
 	"grapevine/internal/files/diskwatch"
 )
 
@@ -19,12 +15,9 @@ import (
 // pruning takes these steps:
 //
 //  1. The stores that Badger would write to are opened as copies in the temporary directory. The ledger then chooses its new base.
-//  2. An empty file records that height.
+//  2. A file records that height: see pruningmark.go.
 //  3. The files below it are deleted, except those with closing blocks.
 //  4. The store is opened for writing, and pruning goes on as usual. After a crash, the next Open does that.
-
-// pruningSuffix marks the empty file of step 2, whose name has the height.
-const pruningSuffix = ".pruning"
 
 // errNoSpace is matched if the disk has too little free space.
 var errNoSpace = errors.New("make room and start again")
@@ -47,6 +40,7 @@ func (l *Ledger) MakeRoom(before func() uint64) error {
 	if err := l.withSmallCommits(func() error { return l.Prune(time.Now(), needed) }); err != nil {
 		return err
 	}
+	syncVolume(l.db.newestOnDisk().dir)
 
 	if err := l.db.newestOnDisk().checkSpace(); err != nil {
 		return fmt.Errorf("opening ledger: %w", err)
@@ -107,7 +101,7 @@ func (l *Ledger) pruneWithoutSpace(before uint64) error {
 		return d.lacksSpace
 	}
 	l.prepareDeletion(base, keep)
-	if err := durable.Replace(d.pruningPath(base), nil, 0o600); err != nil {
+	if err := d.recordPruning(base); err != nil {
 		return err
 	}
 
@@ -121,6 +115,7 @@ func (l *Ledger) pruneWithoutSpace(before uint64) error {
 	if err := d.removeBodies(base, l.State().ChangedAt()); err != nil {
 		return err
 	}
+	syncVolume(d.dir)
 
 	d.lacksSpace = nil
 	if err := l.db.spans.newest().openStore(); err != nil {
@@ -197,26 +192,7 @@ func (l *Ledger) finishPruning() error {
 		return err
 	}
 
-	// A backfill may fetch these blocks again, so the file must not return after a crash.
-	if err := removeMatching(d.dir, "*"+pruningSuffix); err != nil {
-		return err
-	}
-	return durable.SyncDir(d.dir)
-}
-
-func (d *directory) pruningPath(base uint64) string {
-	return filepath.Join(d.dir, spanName(base)+pruningSuffix)
-}
-
-// pruningBelow returns the height that step 2 has recorded, or 0.
-func (d *directory) pruningBelow() (base uint64, err error) {
-	paths, err := dirglob.Match(d.dir, "*"+pruningSuffix)
-	for _, path := range paths {
-		if height, ok := parseSpanName(strings.TrimSuffix(filepath.Base(path), pruningSuffix)); ok {
-			base = max(base, height)
-		}
-	}
-	return base, err
+	return d.forgetPruning()
 }
 
 // checkNotPruning returns an error between steps 2 and 4, when a reader would take the deleted blocks for damage.

@@ -4,6 +4,7 @@ package ledger
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -247,6 +248,13 @@ func TestLargeOpenPrunesIfReservationsWouldFillTheDisk(t *testing.T) {
 // fullLedger returns a closed ledger with a closing block among its first blocks, on a disk with so many free bytes. If crashes is set,
 // its logs are those of a process that was killed.
 func fullLedger(t *testing.T, disk string, free int64, crashes bool) (*blockMaker, Config) {
+	c, cfg := prunableLedger(t, disk, crashes)
+	fillDisk(t, disk, free)
+	return c, cfg
+}
+
+// prunableLedger is fullLedger without filling the disk.
+func prunableLedger(t *testing.T, disk string, crashes bool) (*blockMaker, Config) {
 	valueLogFileSize = 4 << 20
 	c := newAmendableChain(t, genesis.Limits{})
 	cfg := Config{Dir: filepath.Join(disk, "ledger"), Genesis: c.genesis, Keep: Keep{Blocks: 3}}
@@ -262,7 +270,6 @@ func fullLedger(t *testing.T, disk string, free int64, crashes bool) (*blockMake
 	}
 
 	testkit.NoError(t, exec.Command("cp", "-a", written, cfg.Dir).Run())
-	fillDisk(t, disk, free)
 	return c, cfg
 }
 
@@ -312,6 +319,51 @@ func TestLargeLedgerPrunesWithoutAnyFreeSpace(t *testing.T) {
 	}
 }
 
+// A full XFS creates not even an empty file, and Btrfs frees the space of deleted files only when it is synced.
+func TestLargeFullXFSAndBtrfsArePruned(t *testing.T) {
+	parent, here := inOwnNamespace(t)
+	if !here {
+		return
+	}
+
+	for _, kind := range []string{"xfs", "btrfs"} {
+		t.Run(kind, func(t *testing.T) {
+			v, image := loopVolume{t: t, dir: parent}, filepath.Join(t.TempDir(), "image")
+			v.run("truncate", "-s", "320M", image)
+			v.run("mkfs."+kind, "-q", image)
+			v.run("mount", "-o", "loop", image, v.dir)
+			defer v.run("umount", "--lazy", v.dir)
+
+			c, cfg := prunableLedger(t, v.dir, false)
+			for range 3 { // a sync frees what the file system has allocated ahead
+				exec.Command("sh", "-c", `cat /dev/zero >>"$0/log"; sync -f "$0"`, v.dir).Run()
+			}
+			wantPruned(t, c, cfg)
+		})
+	}
+}
+
+// The process ends on a volume that can create no file, when it has recorded the height and deleted files.
+func TestLargeInterruptedPruningWithoutANewFileIsCompleted(t *testing.T) {
+	disk, here := inOwnNamespace(t)
+	if !here {
+		return
+	}
+	c, cfg := fullLedger(t, disk, 0, false)
+	var stat syscall.Statfs_t
+	testkit.NoError(t, syscall.Statfs(disk, &stat))
+	limitInodes(t, disk, stat.Files-stat.Ffree)
+
+	interruptPruning(t, c, cfg)
+	limitInodes(t, disk, stat.Files)
+	wantPruned(t, c, Config{Dir: cfg.Dir, Genesis: c.genesis})
+}
+
+func limitInodes(t *testing.T, disk string, count uint64) {
+	t.Helper()
+	testkit.NoError(t, syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("nr_inodes=", count)))
+}
+
 // The process ends when it has deleted files, and before it has carried the closing block. The next start has no setting keep.
 func TestLargeInterruptedPruningOfAFullDiskIsCompleted(t *testing.T) {
 	disk, here := inOwnNamespace(t)
@@ -320,6 +372,13 @@ func TestLargeInterruptedPruningOfAFullDiskIsCompleted(t *testing.T) {
 	}
 	c, cfg := fullLedger(t, disk, 0, false)
 
+	interruptPruning(t, c, cfg)
+	wantPruned(t, c, Config{Dir: cfg.Dir, Genesis: c.genesis})
+}
+
+// interruptPruning leaves the ledger on a full disk as a process does that ends after it has deleted files.
+func interruptPruning(t *testing.T, c *blockMaker, cfg Config) {
+	t.Helper()
 	cfg.MayBeFull = true
 	l := testkit.Must(Open(cfg))
 	l.db.storage.(*directory).openNewest = func(string, *chain.Rules, *slog.Logger) (*badgerStore, error) { return nil, errDisk }
@@ -331,7 +390,6 @@ func TestLargeInterruptedPruningOfAFullDiskIsCompleted(t *testing.T) {
 	if _, err := Verify(cfg.Dir, c.genesis, nil); err == nil || errors.Is(err, ErrCorrupt) {
 		t.Errorf("the check meanwhile: %v", err)
 	}
-	wantPruned(t, c, Config{Dir: cfg.Dir, Genesis: c.genesis})
 }
 
 // A peer has begun a span since its start, so both are open for writing when the full disk ends it.

@@ -23,3 +23,6 @@ func freeInodes(dir string) uint64 {
 	}
 	return s.Ffree
 }
+
+// syncVolume does nothing: it is needed only on Linux.
+func syncVolume(string) {}

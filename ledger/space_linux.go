@@ -2,7 +2,10 @@ package ledger
 
 import (
 	"math"
+	"os"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // freeSpace returns the number of bytes that a process can still write to the file system of dir.
@@ -28,4 +31,13 @@ func freeInodes(dir string) uint64 {
 		return math.MaxUint64
 	}
 	return s.Ffree
+}
+
+// syncVolume syncs the file system of dir, since Btrfs frees the space of deleted files only then. If that fails, the space is still missing
+// at the next check.
+func syncVolume(dir string) {
+	if f, err := os.Open(dir); err == nil {
+		unix.Syncfs(int(f.Fd()))
+		f.Close()
+	}
 }

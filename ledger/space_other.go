@@ -9,3 +9,6 @@ func freeSpace(string) (uint64, error) { return math.MaxUint64, nil }
 
 // freeInodes always reports that there is no limit.
 func freeInodes(string) uint64 { return math.MaxUint64 }
+
+// syncVolume does nothing: it is needed only on Linux.
+func syncVolume(string) {}

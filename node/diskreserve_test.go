@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -85,5 +86,48 @@ func TestWritersLeaveTheReserveFree(t *testing.T) {
 		isFull.Store(false)
 		w.waitFor(time.Minute, "the application goes on", func() bool { return node.AppProblem(w.nodes[member]) == nil })
 		w.commit(member, late, time.Minute)
+	})
+}
+
+// warningCounter is a log that counts the warnings of a disk that fills up.
+type warningCounter struct{ atomic.Int64 }
+
+func (c *warningCounter) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), `level=WARN msg="the disk is filling up`) {
+		c.Add(1)
+	}
+	return len(line), nil
+}
+
+// The warning follows the state of the disk, since an orderer may have no clients.
+func TestDiskThatFillsUpGivesNotice(t *testing.T) {
+	var roomMiB atomic.Uint64
+	roomMiB.Store(5000)
+	defer func() { ledgerhook.DiskSpace = ledger.DiskSpace }()
+	ledgerhook.DiskSpace = func(string, block.Limits) (free, needed uint64, err error) {
+		return (64 + roomMiB.Load()) << 20, 64 << 20, nil
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		var warnings warningCounter
+		w := newTestNetwork(t, 1, func(_ int, c *node.Config) {
+			c.Dir, c.Logger = t.TempDir(), slog.New(slog.NewTextHandler(&warnings, nil))
+		})
+		defer w.stop()
+
+		for _, step := range []struct {
+			roomMiB  uint64
+			warnings int64
+		}{{1024, 0}, {1000, 1}, {1100, 1}, {600, 1}, {500, 2}, {0, 3}, {5000, 3}, {1000, 4}} {
+			roomMiB.Store(step.roomMiB)
+			time.Sleep(5 * time.Second)
+
+			if got := warnings.Load(); got != step.warnings {
+				t.Errorf("with %d MiB there are %d warnings, want %d", step.roomMiB, got, step.warnings)
+			}
+			if got := w.series(0)["grapevine_ledger_room_bytes"]; got != float64(step.roomMiB<<20) {
+				t.Errorf("with %d MiB the metric is %v", step.roomMiB, got)
+			}
+		}
 	})
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 	"path/filepath"
 	"time"
@@ -34,6 +35,14 @@ func (r reserve) roomInLedger() int64 {
 	return int64(free) - int64(reserve)
 }
 
+// roomMetric is roomInLedger for a gauge. A ledger in memory has no limit.
+func (r reserve) roomMetric() float64 {
+	if r.dir == "" {
+		return math.MaxInt64
+	}
+	return float64(r.roomInLedger())
+}
+
 // roomForTxs is mempool.Config.DiskRoom. The journal may have a volume of its own, which needs no reserve.
 func (r reserve) roomForTxs() int64 {
 	room := r.roomInLedger() - commitOverhead
@@ -50,6 +59,31 @@ func (r reserve) check(bytes int64) error {
 			(bytes+1023)>>10, max(room, 0)>>10, filepath.Join(r.dir, ledgerDir))
 	}
 	return nil
+}
+
+// lowRoom is the room above the ledger's reserve below which a node warns, as peer check does.
+const lowRoom = 1 << 30
+
+// spaceNotice warns when the room on the ledger's volume falls below lowRoom, and again whenever it has halved.
+type spaceNotice struct {
+	log      *slog.Logger
+	dir      string
+	warnedAt int64 // the room at the last warning; 0: there was none, or the room has recovered
+}
+
+func (s *spaceNotice) observe(room int64) {
+	room = max(room, 1<<20) // the last MiB needs no further warnings
+	if room >= 2*lowRoom || room > 4*s.warnedAt {
+		s.warnedAt = 0
+	}
+	isNews := s.warnedAt == 0 || room <= s.warnedAt/2
+	if room >= lowRoom || !isNews {
+		return
+	}
+
+	s.warnedAt = room
+	s.log.Warn("the disk is filling up, and the peer exits when it is full", "dir", s.dir, "room_mib", room>>20,
+		"remedy", "make room on the volume, or limit the ledger with the setting keep")
 }
 
 // removeFailedCopies deletes the large files that a crash or an earlier release has left unfinished. They may have filled the disk, so

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"path/filepath"
 	"time"
 
 	"grapevine/durable"
@@ -49,12 +50,16 @@ func (diskError) Is(target error) bool { return target == mempool.ErrJournal }
 const damageInterval = time.Second
 
 // awaitDamage returns an error if the home is lost, or if the ledger finds damage for which it would have refused the start, had it
-// read its whole index then.
+// read its whole index then. Meanwhile it gives notice of a disk that fills up.
 func (n *Node) awaitDamage(ctx context.Context) error {
+	space := spaceNotice{log: n.log, dir: filepath.Join(n.cfg.Dir, ledgerDir)}
+	space.observe(reserve{&n.view, n.cfg.Dir}.roomInLedger())
+
 	for ticks := time.Tick(damageInterval); await(ctx, ticks); {
 		if err := cmp.Or(n.disk.Check(), n.ledger.Damaged()); err != nil {
 			return err
 		}
+		space.observe(reserve{&n.view, n.cfg.Dir}.roomInLedger())
 	}
 	return nil
 }

@@ -61,3 +61,18 @@ tests:
             exp_annotations:
               summary: own has no neighbours
               description: See that its bootstrap peers run, and can be reached from there.
+
+  # The room on a disk falls from 2 GiB to 512 MiB at minute 5.
+  - interval: 1m
+    input_series:
+      - series: grapevine_ledger_room_bytes{job="grapevine", instance="own"}
+        values: 2147483648x4 536870912x5
+    alert_rule_test:
+      - {alertname: GrapevineDiskFillsUp, eval_time: 6m}
+      - alertname: GrapevineDiskFillsUp
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: grapevine, instance: own}
+            exp_annotations:
+              summary: own exits after another 512MiB on its disk
+              description: Make room on the ledger's volume, or limit the ledger with the setting keep.

@@ -245,7 +245,7 @@ func TestRepeatedBlockIsKeptOnce(t *testing.T) {
 	}
 	defer l.Close()
 	b := blockAt(1, 10_000)
-	l.file.Growth = 1 // every second write begins a new file
+	l.file.Growth = 1 // every write begins a new file
 	for range 10 {
 		save(t, l, 0, persist(b), b)
 	}

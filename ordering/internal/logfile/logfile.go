@@ -97,7 +97,9 @@ func (f *File) Size() int64 { return f.size }
 
 // Save appends a change, or replaces the file by one with the whole state. When it returns nil, everything is synced.
 func (f *File) Save(change, whole Content) error {
-	if f.err != nil || f.file == nil || f.size-f.first >= f.Growth || f.number >= MaxRecords || f.isDetached() {
+	// The change counts, so that a large block begins the new file. Otherwise the next vote would, and would write the block again.
+	isFull := f.size-f.first+int64(change.Size()) > f.Growth || f.number >= MaxRecords
+	if f.err != nil || f.file == nil || isFull || f.isDetached() {
 		return f.Rewrite(whole)
 	}
 	f.number++

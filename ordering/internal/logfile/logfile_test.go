@@ -86,3 +86,18 @@ func TestFileStaysSmall(t *testing.T) {
 		}
 	}
 }
+
+func TestVoteDoesNotWriteItsBlockAgain(t *testing.T) {
+	f := New(filepath.Join(t.TempDir(), "log"), "TST\x01", block.ID{1})
+	defer f.Close()
+	testkit.NoError(t, f.Rewrite(text("empty")))
+
+	content := text(strings.Repeat("x", maxGrowth+1))
+	testkit.NoError(t, f.Save(content, content))
+	withBlock := f.Size()
+	testkit.NoError(t, f.Save(text("vote"), content))
+
+	if added := f.Size() - withBlock; added != sector {
+		t.Errorf("a vote has changed the size by %d bytes", added)
+	}
+}

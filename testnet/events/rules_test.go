@@ -62,3 +62,8 @@ func TestLargeRulesForSpeedKeepTheirGains(t *testing.T) {
 func TestLargeBlocksWaitLongerForSlicesBehindFirewalls(t *testing.T) {
 	seeds.Check(t, Run, testkit.Must(scenario.Find("consortium")), seeds.AllP99.AtMost(1070, 1500))
 }
+
+// If relays got more time after a longer route, as on full links, the producer's window would shrink, and the p99 would be 7.3 s.
+func TestLargeLongerRouteIsNoFullLink(t *testing.T) {
+	seeds.Check(t, Run, testkit.Must(scenario.Find("reroute")), seeds.BlockP99.AtMost(3000, 6500))
+}

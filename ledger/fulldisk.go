@@ -31,7 +31,7 @@ func (l *Ledger) MakeRoom(before func() uint64) error {
 		return nil
 	}
 
-	needed := before()
+	needed, oldBase := before(), l.Base()
 	if newest.lacksSpace != nil {
 		if err := l.pruneWithoutSpace(needed); err != nil {
 			return err
@@ -40,12 +40,29 @@ func (l *Ledger) MakeRoom(before func() uint64) error {
 	if err := l.withSmallCommits(func() error { return l.Prune(time.Now(), needed) }); err != nil {
 		return err
 	}
-	syncVolume(l.db.newestOnDisk().dir)
+	if l.Base() > oldBase {
+		awaitFreed(l.db.name, commitSpace(l.State().Rules().Limits))
+	}
 
 	if err := l.db.newestOnDisk().checkSpace(); err != nil {
 		return fmt.Errorf("opening ledger: %w", err)
 	}
 	return nil
+}
+
+// freeingTime is the longest wait for the space of deleted files (a guess).
+const freeingTime = 5 * time.Second
+
+// awaitFreed waits until so many bytes are free after a deletion, or until freeingTime is over. Btrfs frees the space when it is
+// synced, and XFS in the background, for which no call waits.
+func awaitFreed(dir string, needed uint64) {
+	syncVolume(dir)
+
+	for deadline := time.Now().Add(freeingTime); time.Now().Before(deadline); time.Sleep(freeingTime / 100) {
+		if free, err := freeSpace(dir); err != nil || free >= needed {
+			return
+		}
+	}
 }
 
 // newestOnDisk returns the store of the newest span, or nil if the ledger is in memory.
@@ -115,7 +132,7 @@ func (l *Ledger) pruneWithoutSpace(before uint64) error {
 	if err := d.removeBodies(base, l.State().ChangedAt()); err != nil {
 		return err
 	}
-	syncVolume(d.dir)
+	awaitFreed(d.dir, commitSpace(l.State().Rules().Limits))
 
 	d.lacksSpace = nil
 	if err := l.db.spans.newest().openStore(); err != nil {

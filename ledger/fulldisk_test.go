@@ -319,7 +319,7 @@ func TestLargeLedgerPrunesWithoutAnyFreeSpace(t *testing.T) {
 	}
 }
 
-// A full XFS creates not even an empty file, and Btrfs frees the space of deleted files only when it is synced.
+// A full XFS creates not even an empty file, and neither XFS nor Btrfs frees the space of deleted files at once.
 func TestLargeFullXFSAndBtrfsArePruned(t *testing.T) {
 	parent, here := inOwnNamespace(t)
 	if !here {

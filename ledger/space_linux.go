@@ -33,8 +33,7 @@ func freeInodes(dir string) uint64 {
 	return s.Ffree
 }
 
-// syncVolume syncs the file system of dir, since Btrfs frees the space of deleted files only then. If that fails, the space is still missing
-// at the next check.
+// syncVolume syncs the file system of dir. It ignores errors: see awaitFreed.
 func syncVolume(dir string) {
 	if f, err := os.Open(dir); err == nil {
 		unix.Syncfs(int(f.Fd()))

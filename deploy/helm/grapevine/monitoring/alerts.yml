@@ -139,7 +139,6 @@ groups:
           summary: "{{ $labels.instance }} is not ready"
           description: Its /readyz reports why.
 
-      # A network of one peer is no fault. An organisation may scrape only its own peer, so earlier neighbours count too.
       - alert: GrapevineDiskFillsUp
         expr: grapevine_ledger_room_bytes{job=~"grapevine.*"} < 2^30
         for: 2m
@@ -148,6 +147,7 @@ groups:
           summary: "{{ $labels.instance }} exits after another {{ $value | humanize1024 }}B on its disk"
           description: Make room on the ledger's volume, or limit the ledger with the setting keep.
 
+      # A network of one peer is no fault. An organisation may scrape only its own peer, so earlier neighbours count too.
       - alert: GrapevinePeerAlone
         expr: |
           grapevine_p2p_neighbours{job=~"grapevine.*"} == 0 and on (job) count by (job) (grapevine_ready{job=~"grapevine.*"}) > 1

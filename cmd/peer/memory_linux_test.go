@@ -37,10 +37,15 @@ func memoryGroup(t *testing.T, limit int) string {
 	return group
 }
 
+// peerInGroup returns a command that runs the program in a cgroup.
+func peerInGroup(t *testing.T, group string, args ...string) *exec.Cmd {
+	const enter = `echo $$ >"$0/cgroup.procs" && exec "$@"`
+	return exec.Command("sh", append([]string{"-c", enter, group, program.Path(t)}, args...)...)
+}
+
 // launchIn starts the node's process in a cgroup, with further environment variables, and waits until it answers.
 func (n *runningNode) launchIn(t *testing.T, group string, env []string, args ...string) {
-	const enter = `echo $$ >"$0/cgroup.procs" && exec "$@"`
-	cmd := exec.Command("sh", append([]string{"-c", enter, group, program.Path(t), "start", "--home", n.home}, args...)...)
+	cmd := peerInGroup(t, group, append([]string{"start", "--home", n.home}, args...)...)
 	n.cmd, n.log = cmd, &testkit.Buffer{}
 	cmd.Stderr, cmd.Env = n.log, append(os.Environ(), env...)
 	testkit.PrintOnFailure(t, n.home, n.log.String)
@@ -111,4 +116,52 @@ func TestLargeMemoryLimitLeavesExplicitValuesAlone(t *testing.T) {
 	wantTexts(t, softLimit(), " 3e+08")
 	n.stop(t)
 	wantTexts(t, n.log.String(), "may run out of memory", "pool_max_bytes = 1073741824")
+}
+
+func TestLargeCheckWarnsOfALimitThatThePeerDoesNotFollow(t *testing.T) {
+	n := started(t)
+	n.stop(t)
+	n.launchIn(t, memoryGroup(t, 2<<30), nil)
+	wantTexts(t, peer(t, "check", "--home", n.home).Out, "of 2048 MiB of memory")
+
+	smaller := memoryGroup(t, 384<<20)
+	clitest.Write(t, fmt.Sprint(n.cmd.Process.Pid), smaller, "cgroup.procs")
+	wantTexts(t, peer(t, "check", "--home", n.home).Out, "it follows a memory limit of 2048 MiB, but has a memory limit of 384 MiB")
+	n.stop(t)
+}
+
+// The kernel ends a command that takes more than half of the least limit, which it may have to share with a peer.
+func TestLargeCommandsLeaveRoomForAPeer(t *testing.T) {
+	if !strings.Contains(clitest.Read(t, "/proc/cpuinfo"), " avx2") {
+		t.Skip("without AVX2 the erasure code needs 64 MiB more")
+	}
+	group := memoryGroup(t, 128<<20)
+	n := started(t)
+	dir := t.TempDir()
+	run := func(stdin string, args ...string) string {
+		t.Helper()
+		cmd := peerInGroup(t, group, args...)
+		cmd.Dir, cmd.Stdin, cmd.Env = dir, strings.NewReader(stdin), append(os.Environ(), "GOMEMLIMIT=")
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("peer %s: %v: %.500s", strings.Join(args, " "), err, out)
+		}
+		return string(out)
+	}
+
+	lines := strings.Repeat(strings.Repeat("x", 60_000)+"\n", 1200)
+	clitest.Write(t, lines, dir, "lines")
+	wantTexts(t, run("", "tx", "submit", "--file", "lines", "--key", "key", "--api", n.api), "1200 accepted", "send it through a pipe")
+	hasBacklog := regexp.MustCompile(`"pool_txs": ?[1-9]`)
+	n.until(t, "the lines are committed", func(_ bool, status string) bool { return !hasBacklog.MatchString(status) })
+
+	genesis := filepath.Join(n.home, "genesis.json")
+	run("", "backup", "backup", "--home", n.home)
+	run("", "restore", "backup", "--home", "restored")
+	run("", "ledger", "export", "archive", "--api", n.api)
+	run("", "ledger", "verify", "archive", "--genesis", genesis)
+	run("", "init", "--home", "new", "--genesis", genesis)
+	run("", "ledger", "import", "archive", "--home", "new")
+
+	wantTexts(t, run(lines, "tx", "submit", "-", "--key", "key", "--api", n.api), "1200 accepted")
 }

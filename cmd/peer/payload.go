@@ -105,7 +105,7 @@ func (p *payloads) openFiles(cmd *cobra.Command, paths []string, maxBytes int) (
 	in := &input{cmd: cmd, from: p}
 	mayStream := len(paths) == 1 && !p.binary && submit.IsPipe(paths[0], cmd.InOrStdin())
 	if mayStream {
-		pipe := submit.OpenPipe(cmd.Context(), paths[0], cmd.InOrStdin(), p.format(), maxBytes)
+		pipe := submit.OpenPipe(cmd.Context(), paths[0], cmd.InOrStdin(), p.format(), maxBytes, commandShare())
 		if pipe.EndsWithin(cmd.Context(), cli.InputPatience) {
 			in.lines, err = pipe.Next(cmd.Context())
 			return in, p.explain(cmd, err)
@@ -134,6 +134,9 @@ func (p *payloads) openFiles(cmd *cobra.Command, paths []string, maxBytes int) (
 func (p *payloads) readFile(cmd *cobra.Command, path string, maxBytes int) ([]traffic.Line, error) {
 	if path == "" {
 		return nil, cli.Usagef("the file's name is empty, perhaps because a shell variable is not set")
+	}
+	if !p.binary {
+		warnOfLargeFile(cmd, path)
 	}
 	lines, err := cli.AwaitInput(cmd, submit.InputName(path), func() ([]traffic.Line, error) {
 		return submit.ReadPayloads(path, cmd.InOrStdin(), p.format(), maxBytes)

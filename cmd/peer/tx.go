@@ -264,10 +264,6 @@ func signerFor(key sig.Key, s *apipb.GetStatusResponse) (traffic.Signer, error) 
 	return traffic.Signer{Key: key, Genesis: genesisID, Expiry: traffic.Expiry(s.Height, s.Limits.GetMaxLifetime())}, nil
 }
 
-// submitBatch is the number of transactions that are signed and then submitted together. Signing a batch takes some
-// milliseconds.
-const submitBatch = 1000
-
 // submitWait is how long the node holds the submission of a single batch with --wait. It usually suffices for the commit. If not, the
 // command reports what delays the block, and continues to wait.
 const submitWait = time.Second
@@ -279,12 +275,14 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key clien
 	defer bar.End()
 	res := &submitResult{Txs: make([]submittedTx, 0, len(lines))}
 	var wait time.Duration
-	if *s.wait && len(lines) <= submitBatch {
+	batchBytes := commandShare() / batchesInMemory
+	isOneBatch := len(firstBatch(lines, batchBytes)) == len(lines)
+	if *s.wait && isOneBatch {
 		wait = max(0, min(submitWait, *s.timeout))
 	}
 	for len(res.Txs) < len(lines) {
 		rest := lines[len(res.Txs):]
-		batch := rest[:min(len(rest), submitBatch)]
+		batch := firstBatch(rest, batchBytes)
 		status, err := peers.Status(ctx) // for each batch, since the expiry depends on the current height
 		if err != nil {
 			return res, res.incomplete(lines, err)

@@ -1,6 +1,6 @@
 // Package machine groups the packages that fit a peer to the machine or container in which it runs.
 //
-//   - memory: what follows from a memory limit
+//   - memory: the memory limit, and what follows from it
 //   - signer: a private key, in the process or outside it
 //   - sshagent: signatures by ssh-agent
 //

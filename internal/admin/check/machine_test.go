@@ -12,6 +12,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/chain"
+	"grapevine/internal/machine/memory"
 	"grapevine/internal/p2p/address"
 	"grapevine/internal/p2p/reach"
 	"grapevine/internal/test/testkit"
@@ -26,6 +27,9 @@ func TestLimitsOfTheProcessAreNamed(t *testing.T) {
 			p.applyControlGroup(dir)
 		}
 	}
+	limits := func(present, followed memory.Limit) func(*process) { // in MiB
+		return func(p *process) { p.limit, p.followed, p.knowsBoth = present<<20, followed<<20, true }
+	}
 	for _, c := range []struct {
 		level  Level
 		text   string
@@ -33,16 +37,21 @@ func TestLimitsOfTheProcessAreNamed(t *testing.T) {
 	}{
 		{OK, "30 of 4096", group("cpu.max", "max 100000")},
 		{Warn, "5 % of a processor", group("cpu.max", "5000 100000")},
-		{Warn, "is below 256 MiB", group("memory.max", "167772160")},
-		{Warn, "short of memory", func(p *process) { p.memory, p.maxMemory = 500<<20, 512<<20 }},
-		{OK, "0 of 512 MiB of memory", group("memory.max", "536870912")},
-		{OK, "0 MiB of memory", group("memory.limit_in_bytes", "9223372036854771712")},
-		{Warn, "pool_max_bytes", func(p *process) { p.maxMemory, p.poolBytes = 256<<20, 256<<20 }},
+		{Warn, "is below 256 MiB", limits(160, 160)},
+		{Warn, "short of memory", func(p *process) { p.memory, p.limit = 500<<20, 512<<20 }},
+		{OK, "0 of 512 MiB of memory", limits(512, 512)},
+		{OK, "0 MiB of memory", limits(0, 0)},
+		{Warn, "follows a memory limit of 2048 MiB, but has a memory limit of 384 MiB", limits(384, 2048)},
+		{Warn, "follows no memory limit", limits(384, 0)},
+		{Warn, "but has no memory limit", limits(0, 384)},
+		{OK, "0 of 1024 MiB of memory", limits(1024, 0)},
+		{OK, "0 of 384 MiB of memory", func(p *process) { p.limit = 384 << 20 }}, // its status is unknown
+		{Warn, "pool_max_bytes", func(p *process) { p.limit, p.poolBytes = 256<<20, 256<<20 }},
 		{Fail, "suspended", group("cgroup.freeze", "1")},
 		{Fail, "used up", func(p *process) { p.descriptors = 4090 }},
 	} {
 		none := math.Inf(1)
-		p := process{descriptors: 30, maxDescriptors: 4096, maxMemory: none, maxFileSize: none, maxCores: none}
+		p := process{descriptors: 30, maxDescriptors: 4096, maxFileSize: none, maxCores: none}
 		c.change(&p)
 		wantLine(t, p.judge(), c.level, c.text)
 	}

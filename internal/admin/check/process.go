@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/prometheus/procfs"
@@ -31,9 +30,13 @@ type process struct {
 	isSuspended bool
 
 	descriptors, maxDescriptors float64
-	memory, maxMemory           float64 // in bytes
+	memory                      float64 // in bytes
 	maxFileSize                 float64
 	maxCores                    float64
+
+	limit     memory.Limit // what the system allows it now
+	followed  memory.Limit // what it has read at its start
+	knowsBoth bool         // neither limit is unknown
 
 	poolTxs, poolBytes int // its settings
 }
@@ -50,9 +53,10 @@ func checkProcess(peer Peer, s state) (lines Lines) {
 	}
 
 	p.poolTxs, p.poolBytes = peer.PoolMaxTxs, peer.PoolMaxBytes
-	if known := s.status.GetMemoryLimitBytes(); known > 0 { // it may be that of a parent group
-		p.maxMemory = min(p.maxMemory, float64(known))
-	}
+	p.followed = memory.Limit(s.status.GetMemoryLimitBytes())
+	p.limit, err = memory.OfProcess(p.id)
+	isLimitKnown := err == nil || p.limit > 0
+	p.knowsBoth = isLimitKnown && s.status != nil
 	return p.judge()
 }
 
@@ -93,7 +97,6 @@ func readProcess(p procfs.Proc, descriptors int) (process, error) {
 		descriptors:    float64(descriptors),
 		maxDescriptors: float64(limits.OpenFiles),
 		memory:         float64(stat.ResidentMemory()),
-		maxMemory:      math.Inf(1),
 		maxFileSize:    float64(limits.FileSize),
 		maxCores:       math.Inf(1),
 	}
@@ -107,18 +110,13 @@ func readProcess(p procfs.Proc, descriptors int) (process, error) {
 	return found, nil
 }
 
-// applyControlGroup adds the limits that systemd or a container's runtime has set, in either version of cgroups.
+// applyControlGroup adds the processor's limit and the suspension that systemd or a container's runtime has set, in either version of cgroups.
 func (p *process) applyControlGroup(dir string) {
 	read := func(name string) string {
 		text, _ := os.ReadFile(filepath.Join(dir, name)) // each group has only some of the files
 		return strings.TrimSpace(string(text))
 	}
 
-	for _, name := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
-		if bytes, err := strconv.ParseFloat(read(name), 64); err == nil {
-			p.maxMemory = min(p.maxMemory, bytes)
-		}
-	}
 	for _, text := range []string{read("cpu.max"), read("cpu.cfs_quota_us") + " " + read("cpu.cfs_period_us")} {
 		var quota, period float64
 		if _, err := fmt.Sscan(text, &quota, &period); err == nil && quota > 0 {
@@ -148,14 +146,14 @@ func (p process) judge() (lines Lines) {
 	}
 
 	used := fmt.Sprintf("%.0f MiB", p.memory/mebibyte)
-	if limit := p.memoryLimit(); limit > 0 {
+	limit := p.limit.Lower(p.followed)
+	if limit > 0 {
 		used = fmt.Sprintf("%.0f of %v", p.memory/mebibyte, limit)
 	}
-	if p.memory >= nearlyAll*p.maxMemory {
-		lines.add(Warn, topic, tried, "it is short of memory: "+used, "raise MemoryMax in its unit, or its container's limit")
+	if limit > 0 && p.memory >= nearlyAll*float64(limit) {
+		lines.add(Warn, topic, tried, "it is short of memory: "+used, memory.Raise)
 	}
-	set := memory.Pool{Txs: p.poolTxs, Bytes: p.poolBytes}
-	for _, d := range p.memoryLimit().Doubts(set, memory.Pool{Txs: mempool.DefaultMaxTxs, Bytes: mempool.DefaultMaxBytes}) {
+	for _, d := range p.memoryDoubts() {
 		lines.add(Warn, topic, tried, d.Why, d.Remedy)
 	}
 
@@ -174,10 +172,28 @@ func (p process) judge() (lines Lines) {
 	return lines
 }
 
-// memoryLimit returns zero if there is no limit, for which version 1 of cgroups has a number near the largest.
-func (p process) memoryLimit() memory.Limit {
-	if p.maxMemory > math.MaxInt64/2 {
-		return 0
+// memoryDoubts returns the reasons why the peer's buffers do not fit its memory limit.
+func (p process) memoryDoubts() []memory.Doubt {
+	lower := p.limit.Lower(p.followed)
+	set := memory.Pool{Txs: p.poolTxs, Bytes: p.poolBytes}
+	doubts := lower.Doubts(set, memory.Pool{Txs: mempool.DefaultMaxTxs, Bytes: mempool.DefaultMaxBytes})
+
+	hasOtherBuffers := p.knowsBoth && p.limit != p.followed && lower.IsSmall()
+	if !hasOtherBuffers {
+		return doubts
 	}
-	return memory.Limit(p.maxMemory)
+
+	why := fmt.Sprintf("it follows %s, but has %s", describeLimit(p.followed), describeLimit(p.limit))
+	remedy := "restart it, since it reads the limit only at its start"
+	if lower == p.limit {
+		remedy = "restart it while its pool is nearly empty, or " + memory.Raise
+	}
+	return append(doubts, memory.Doubt{Why: why, Remedy: remedy})
+}
+
+func describeLimit(l memory.Limit) string {
+	if l == 0 {
+		return "no memory limit"
+	}
+	return "a memory limit of " + l.String()
 }

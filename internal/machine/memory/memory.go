@@ -1,4 +1,4 @@
-// Package memory derives the sizes of a peer's large buffers from one number, its memory limit.
+// Package memory reads one number, a process's memory limit, and derives the sizes of a peer's large buffers from it.
 //
 // This package is for contributors.
 package memory
@@ -20,9 +20,23 @@ const (
 	fixed = Least / 2
 )
 
+// Raise says how an operator raises a limit.
+const Raise = "raise MemoryMax or MemoryHigh in its unit, its container's limit, or the machine's memory"
+
+// IsSmall reports whether there is a limit, and buffers shrink with it.
+func (l Limit) IsSmall() bool { return l > 0 && l < Ample }
+
+// Lower returns the lower of two limits, either of which may be none.
+func (l Limit) Lower(other Limit) Limit {
+	if l == 0 || other == 0 {
+		return max(l, other)
+	}
+	return min(l, other)
+}
+
 // Scale returns the size of a buffer that has a usual size, in bytes or in entries. All buffers share what the fixed needs leave.
 func (l Limit) Scale(usual int) int {
-	if l <= 0 || l >= Ample {
+	if !l.IsSmall() {
 		return usual
 	}
 	return int(int64(usual) * int64(max(l, Least)-fixed) / int64(Ample-fixed))
@@ -53,15 +67,14 @@ type Doubt struct{ Why, Remedy string }
 
 // Doubts examines a limit, and the settings pool_max_txs and pool_max_bytes. Those that are zero have their share of the usual size.
 func (l Limit) Doubts(set, usual Pool) (doubts []Doubt) {
-	const raise = "raise MemoryMax in its unit, or its container's limit"
 	if l > 0 && l < Least {
-		doubts = append(doubts, Doubt{fmt.Sprintf("its memory limit of %v is below %v", l, Least), raise})
+		doubts = append(doubts, Doubt{fmt.Sprintf("its memory limit of %v is below %v", l, Least), Raise})
 	}
 
 	full := Pool{cmp.Or(set.Txs, l.Scale(usual.Txs)), cmp.Or(set.Bytes, l.Scale(usual.Bytes))}
 	if set != (Pool{}) && !l.Holds(full) {
 		why := fmt.Sprintf("a full pool with pool_max_txs = %d and pool_max_bytes = %d may not fit into its memory limit of %v", full.Txs, full.Bytes, l)
-		doubts = append(doubts, Doubt{why, "remove these settings, or " + raise})
+		doubts = append(doubts, Doubt{why, "remove these settings, or " + Raise})
 	}
 	return doubts
 }
@@ -70,6 +83,9 @@ func (l Limit) Doubts(set, usual Pool) (doubts []Doubt) {
 func (l Limit) ForGo() int64 {
 	return int64(l - max(l/10, min(l, Least)/5))
 }
+
+// ForCommand returns the bytes of a small limit that a command may use. The rest is for a peer beside it.
+func (l Limit) ForCommand() int { return int(max(l, Least) / 4) }
 
 // String returns the limit in MiB.
 func (l Limit) String() string { return fmt.Sprintf("%d MiB", l>>20) }

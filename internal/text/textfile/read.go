@@ -49,18 +49,30 @@ func ReadAll(r io.Reader, limit int) ([]byte, error) {
 	}
 	file, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	if len(file) > limit {
-		return nil, fmt.Errorf("%w: want at most %d bytes; check that it is the right file", ErrTooLarge, limit)
+		return nil, tooLarge(limit)
 	}
 	return file, err
 }
 
+func tooLarge(limit int) error {
+	return fmt.Errorf("%w: want at most %d bytes; check that it is the right file", ErrTooLarge, limit)
+}
+
 func checkSize(r io.Reader, limit int) error {
-	if f, ok := r.(*os.File); ok {
-		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > int64(limit) {
-			return fmt.Errorf("%w: it has %d bytes, want at most %d; check that it is the right file", ErrTooLarge, info.Size(), limit)
-		}
+	if size, _ := regularSize(r); size > int64(limit) {
+		return fmt.Errorf("%w: it has %d bytes, want at most %d; check that it is the right file", ErrTooLarge, size, limit)
 	}
 	return nil
+}
+
+// regularSize returns the size of a reader that is a regular file.
+func regularSize(r io.Reader) (size int64, isKnown bool) {
+	if f, ok := r.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			return info.Size(), true
+		}
+	}
+	return 0, false
 }
 
 // ReadBulk is Read for a file that may be larger than the memory, if it is the wrong one. It reads more than MaxSmall bytes only if check
@@ -94,7 +106,24 @@ func ReadAllBulk(r io.Reader, check func(head []byte) error) ([]byte, error) {
 	if err := check(head[:end]); err != nil {
 		return nil, err
 	}
-	return ReadAll(io.MultiReader(bytes.NewReader(head), r), maxBulk)
+	return readRest(head, r)
+}
+
+// readRest returns the head of a bulk file and the rest of its reader. A regular file gets one buffer of its size, since a growing one
+// needs twice as much.
+func readRest(head []byte, r io.Reader) ([]byte, error) {
+	whole := io.MultiReader(bytes.NewReader(head), r)
+	size, isKnown := regularSize(r)
+	if !isKnown || size > maxBulk-bytes.MinRead {
+		return ReadAll(whole, maxBulk)
+	}
+
+	file := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead)) // with less room, ReadFrom would grow it to find the end
+	count, err := file.ReadFrom(io.LimitReader(whole, maxBulk+1))
+	if count > maxBulk {
+		return nil, tooLarge(maxBulk)
+	}
+	return file.Bytes(), err
 }
 
 // Lines yields the lines of a decoded text with their numbers, without comments and surrounding white space. It skips lines that have nothing

@@ -19,10 +19,10 @@ import (
 const (
 	// chunkSize is the capacity of a pipe on Linux.
 	chunkSize = 64 << 10
-	// maxChunks bounds what is read ahead while a batch is submitted. Beyond it, the writer blocks.
-	maxChunks = 1024
-	// maxPending bounds the bytes of one batch. An input up to this size can be checked whole before it is submitted.
-	maxPending = 64 << 20
+	// usualPending is a pipe's maxPending if there is enough memory.
+	usualPending = 64 << 20
+	// leastPending is more than the longest line, which a batch must hold.
+	leastPending = 2 * textfile.MaxSmall
 	// maxRest bounds the bytes that Rest keeps of an input that may never end.
 	maxRest = 1 << 30
 )
@@ -32,6 +32,10 @@ type Pipe struct {
 	name     string
 	format   Format
 	maxBytes int
+
+	// maxPending bounds the bytes of one batch. An input up to this size can be checked whole before it is submitted.
+	// As much is read ahead while a batch is submitted. Beyond that, the writer blocks.
+	maxPending int
 
 	chunks  <-chan []byte // closed at the end of the input
 	readErr error         // valid once chunks is closed
@@ -49,10 +53,13 @@ func IsPipe(path string, stdin io.Reader) bool {
 	return err == nil && !info.Mode().IsRegular() && !info.IsDir()
 }
 
-// OpenPipe begins to read what ReadPayloads would, until the input or ctx ends. The format must not be Whole.
-func OpenPipe(ctx context.Context, path string, stdin io.Reader, format Format, maxBytes int) *Pipe {
-	chunks := make(chan []byte, maxChunks)
-	p := &Pipe{name: InputName(path), format: format, maxBytes: maxBytes, chunks: chunks}
+// OpenPipe begins to read what ReadPayloads would, until the input or ctx ends. The format must not be Whole. The pipe's buffers
+// shrink with the memory that the process may use.
+func OpenPipe(ctx context.Context, path string, stdin io.Reader, format Format, maxBytes, memory int) *Pipe {
+	const copies = 4 // read ahead, pending, returned and signed
+	maxPending := max(leastPending, min(usualPending, memory/copies))
+	chunks := make(chan []byte, maxPending/chunkSize)
+	p := &Pipe{name: InputName(path), format: format, maxBytes: maxBytes, maxPending: maxPending, chunks: chunks}
 	go func() {
 		defer close(chunks)
 		p.readErr = readChunks(ctx, path, stdin, chunks)
@@ -110,7 +117,7 @@ func (p *Pipe) fill(ctx context.Context, limit int) {
 func (p *Pipe) EndsWithin(ctx context.Context, patience time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	p.fill(ctx, maxPending)
+	p.fill(ctx, p.maxPending)
 	return p.ended
 }
 
@@ -145,7 +152,7 @@ func (p *Pipe) Next(ctx context.Context) ([]traffic.Line, error) {
 		}
 		p.receive(ctx)
 	}
-	for len(p.chunks) > 0 && len(p.pending) < maxPending {
+	for len(p.chunks) > 0 && len(p.pending) < p.maxPending {
 		p.pending = append(p.pending, <-p.chunks...)
 	}
 

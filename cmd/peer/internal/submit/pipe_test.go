@@ -49,7 +49,7 @@ func readInPieces(t *testing.T, content string, format Format, size int) (all []
 		w.Close()
 	}()
 
-	p := OpenPipe(t.Context(), "-", r, format, 8)
+	p := OpenPipe(t.Context(), "-", r, format, 8, 1<<30)
 	defer p.Rest(t.Context())
 	for !p.Done() {
 		lines, err := p.Next(t.Context())

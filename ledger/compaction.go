@@ -101,6 +101,17 @@ func (s *badgerStore) droppedTable() error {
 	return nil
 }
 
+// settleTables leaves only the tables that Badger is to open. So the remains of a compaction do not count against the free space.
+func (s *badgerStore) settleTables() error {
+	if err := s.undoLastCompaction(); err != nil {
+		return err
+	}
+	if err := badgerfiles.RemoveUnlistedTables(s.dir); err != nil {
+		return fmt.Errorf("deleting unfinished tables of ledger %s: %w", s.dir, err)
+	}
+	return nil
+}
+
 // undoLastCompaction restores the tables from before a compaction that was not known to be complete when the process ended.
 // It must run before Badger opens the store, and deletes these tables.
 func (s *badgerStore) undoLastCompaction() error {

@@ -63,6 +63,28 @@ func fillDisk(t *testing.T, dir string, left int64) {
 	}
 }
 
+// A compaction has filled the disk, and was killed. Only its own tables keep the ledger from opening.
+func TestLargeUnfinishedTablesMakeRoomForAStart(t *testing.T) {
+	dir, here := inOwnNamespace(t)
+	if !here {
+		return
+	}
+	c := newChain(t, genesis.Limits{MaxBlockTxs: 10})
+	ledgerDir := filepath.Join(dir, "ledger")
+	l := c.open(ledgerDir)
+	c.append(l, c.next(2, 2000))
+	testkit.NoError(t, l.Close())
+
+	fillDisk(t, dir, 0)
+	testkit.NoError(t, os.Rename(filepath.Join(dir, "another's"), filepath.Join(ledgerDir, "000009.sst")))
+
+	l = c.open(ledgerDir)
+	c.append(l, c.next(2, 2000))
+	c.check(l, 2)
+	testkit.NoError(t, l.Close())
+	c.verify(ledgerDir, 2)
+}
+
 // Another program fills the disk between the check of free space and the write. Append returns
 // an error, and no signal ends the process; the same holds for Close and Open. Once there is
 // space again, nothing is lost.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -56,21 +57,53 @@ func listedTables(dir string, closed bool) (listed, unlisted []uint64, err error
 			last.undo(m.Tables)
 		}
 	}
+
+	listed = slices.Sorted(maps.Keys(m.Tables))
+	unlisted, err = unlistedTables(dir, m)
+	return listed, unlisted, err
+}
+
+// RemoveUnlistedTables deletes the tables that the manifest does not list, as badger.Open would. They are the remains of a flush or a
+// compaction, and may have filled the disk. OpenTables must have accepted the directory, and a compaction that is to be undone must
+// have left the manifest: its inputs are unlisted until then.
+func RemoveUnlistedTables(dir string) error {
+	f, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	m, _, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(dir).WithLogger(nil))
+	if err != nil {
+		return err
+	}
+	unlisted, err := unlistedTables(dir, m)
+	for _, id := range unlisted {
+		path := table.NewFilename(id, dir)
+		if info, statErr := os.Stat(path); statErr == nil && !info.IsDir() { // Badger ignores directories too
+			err = errors.Join(err, os.Remove(path))
+		}
+	}
+	return err
+}
+
+// unlistedTables returns the numbers of the tables in a directory that a manifest lacks.
+func unlistedTables(dir string, m badger.Manifest) (unlisted []uint64, err error) {
 	paths, err := dirglob.Match(dir, "*.sst")
 	if err != nil {
-		return nil, nil, fmt.Errorf("listing tables: %w", err)
+		return nil, fmt.Errorf("listing tables: %w", err)
 	}
-	for id := range m.Tables {
-		listed = append(listed, id)
-	}
-	slices.Sort(listed)
+
 	for _, path := range paths {
 		id, ok := table.ParseFileID(filepath.Base(path))
 		if _, isListed := m.Tables[id]; ok && !isListed {
 			unlisted = append(unlisted, id)
 		}
 	}
-	return listed, unlisted, nil
+	return unlisted, nil
 }
 
 // CheckNoFiles returns an error if a directory without a manifest has tables or logs.

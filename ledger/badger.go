@@ -458,6 +458,9 @@ func corruptError(name string, err error) error {
 	if errors.Is(err, badgerfiles.ErrDroppedTable) {
 		return fmt.Errorf("ledger %s: %w: %s", name, err, droppedTableRemedy)
 	}
+	if errors.Is(err, badgerfiles.ErrUnfinished) {
+		return fmt.Errorf("ledger %s: %w: %s", name, err, unfinishedRemedy)
+	}
 	if remedy := systemRemedy(err); remedy != "" {
 		return fmt.Errorf("ledger %s: %w: this is no damage to the data: %s", name, err, remedy)
 	}

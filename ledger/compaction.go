@@ -24,6 +24,9 @@ const spareFiles = 16
 const droppedTableRemedy = "no data is lost, and the next start undoes the compaction: check the volume's free space and inodes, " +
 	"the limit of open files and the system's log, and start again"
 
+// unfinishedRemedy follows an error that matches badgerfiles.ErrUnfinished.
+const unfinishedRemedy = "no data is lost, and the next start undoes the change: check the volume's free space and the system's log, and start again"
+
 // shortageGate makes the compactions of a store wait while inodes or file descriptors are short, since a failure would stop the node.
 type shortageGate struct {
 	store   *badgerStore
@@ -81,7 +84,7 @@ func (s *badgerStore) openGuarded(o badger.Options) (err error) {
 	return nil
 }
 
-// closeBadger closes Badger, unless a compaction has dropped a table. The files then remain as after a crash.
+// closeBadger closes Badger, unless the guard has halted it. The files then remain as after a crash.
 func (s *badgerStore) closeBadger() error {
 	if err := s.droppedTable(); err != nil {
 		return err
@@ -93,7 +96,8 @@ func (s *badgerStore) closeBadger() error {
 	return s.db.Close()
 }
 
-// droppedTable returns an error if a compaction has dropped a table, so that reads may have missed keys.
+// droppedTable returns an error if a compaction has dropped a table, so that reads may have missed keys, or if a change of the
+// tables is unfinished.
 func (s *badgerStore) droppedTable() error {
 	if err := s.guard.Confirm(); err != nil {
 		return corruptError(s.dir, err)
@@ -103,7 +107,7 @@ func (s *badgerStore) droppedTable() error {
 
 // settleTables leaves only the tables that Badger is to open. So the remains of a compaction do not count against the free space.
 func (s *badgerStore) settleTables() error {
-	if err := s.undoLastCompaction(); err != nil {
+	if err := s.undoUnfinished(); err != nil {
 		return err
 	}
 	if err := badgerfiles.RemoveUnlistedTables(s.dir); err != nil {
@@ -112,13 +116,13 @@ func (s *badgerStore) settleTables() error {
 	return nil
 }
 
-// undoLastCompaction restores the tables from before a compaction that was not known to be complete when the process ended.
+// undoUnfinished restores the tables from before a compaction or flush that was not known to be complete when the process ended.
 // It must run before Badger opens the store, and deletes these tables.
-func (s *badgerStore) undoLastCompaction() error {
+func (s *badgerStore) undoUnfinished() error {
 	if s.recovery.Closed() {
 		return nil
 	}
-	manifest, err := badgerfiles.WithoutLastCompaction(s.dir)
+	manifest, err := badgerfiles.WithoutUnfinished(s.dir)
 	if err != nil {
 		return corruptError(s.dir, err)
 	}
@@ -129,6 +133,6 @@ func (s *badgerStore) undoLastCompaction() error {
 	if err := s.checkFree(reserveStep); err != nil {
 		return fmt.Errorf("opening ledger: %w", err)
 	}
-	s.log.logger.Info("undoing the ledger's last compaction", "dir", s.dir)
+	s.log.logger.Info("undoing an unfinished change of the ledger's tables", "dir", s.dir)
 	return durable.Replace(filepath.Join(s.dir, badger.ManifestFilename), manifest, 0o600)
 }

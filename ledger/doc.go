@@ -97,7 +97,11 @@
 // manifest. It does the same after a crash before the check, so it never has to judge whether keys are missing. Only Verify finds
 // keys that were lost without this guard.
 //
-// To make the case rare, a compaction waits while inodes or file descriptors are short, and a commit needs 64 free inodes.
+// If Badger cannot write or sync a record of the manifest, it deletes the new tables and tries again, although the manifest may list
+// them. The guard halts such a flush or compaction in the same way. The next Open removes the record of a flush whose table is gone
+// only if the write-ahead logs have all transactions that the other tables lack.
+//
+// To make a dropped table rare, a compaction waits while inodes or file descriptors are short, and a commit needs 64 free inodes.
 //
 // # Memory
 //

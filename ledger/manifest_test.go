@@ -163,3 +163,36 @@ func TestEmptyKeyRegistry(t *testing.T) {
 		t.Errorf("Open: %v", err)
 	}
 }
+
+// Badger deletes the table of a flush whose record it cannot sync. That record is dropped only if a log still has the table's keys.
+func TestMissingTableIsRefusedUnlessALogHasItsKeys(t *testing.T) {
+	c, dir := newChain(t, genesis.Limits{MaxBlockTxs: 20}), t.TempDir()
+	l := c.open(dir)
+	c.append(l, c.next(2, 10))
+	l = reopen(c, l, dir)
+	c.append(l, c.next(2, 10))
+	beforeFlush := c.snapshot(l)
+
+	l = reopen(c, l, dir)
+	afterFlush := c.snapshot(l)
+	c.append(l, c.next(2, 10))
+	afterCommit := c.snapshot(l)
+
+	const flushed = "000002.sst"
+	for _, lost := range []string{afterFlush, afterCommit} {
+		if err := os.Remove(filepath.Join(lost, flushed)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Open(Config{Dir: lost, Genesis: c.genesis}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), flushed) {
+			t.Errorf("without the table and its log, the error is %v", err)
+		}
+	}
+
+	if err := copyFile(filepath.Join(dir, badger.ManifestFilename), filepath.Join(beforeFlush, badger.ManifestFilename)); err != nil {
+		t.Fatal(err)
+	}
+	recovered := reopen(c, c.open(beforeFlush), beforeFlush)
+	if height := recovered.Tip().Height; height != 2 {
+		t.Errorf("with the log, the height is %d", height)
+	}
+}

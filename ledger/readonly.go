@@ -59,7 +59,7 @@ func openCopy(dir string, rules *chain.Rules, logger *slog.Logger, unlock func()
 	if err := s.checkFree(recoverySpace); err != nil && !recovery.Closed() {
 		return nil, fmt.Errorf("reading ledger %s from copies of its logs: %w, or name another place with TMPDIR", dir, err)
 	}
-	if err := s.undoLastCompaction(); err != nil {
+	if err := s.undoUnfinished(); err != nil {
 		return nil, err
 	}
 	o := badgerOptions(copyDir, rules.Limits, s.log)

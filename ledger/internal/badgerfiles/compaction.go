@@ -18,11 +18,21 @@ import (
 // ErrDroppedTable is matched if a compaction has reported success without one of its output tables.
 var ErrDroppedTable = errors.New("a compaction of the index could not write all its tables")
 
+// ErrUnfinished is matched if a flush or a compaction has failed after it had written its tables. Badger then deletes these tables,
+// although the manifest may list them, in the file or in memory.
+var ErrUnfinished = errors.New("a change of the index's tables has failed")
+
 // The beginnings of the formats with which a compactor logs its steps. The first argument is the compactor's number.
 const (
 	tableBuilt       = "[%d] LOG Compact. Added %d keys." // before the table's file is created
 	compactionDone   = "[Compactor: %d] Compaction for level: %d DONE"
 	compactionFailed = "[Compactor: %d] LOG Compact FAILED"
+)
+
+// The beginnings of the format with which a failed flush is logged, and of its error if the manifest is not concerned.
+const (
+	flushFailed     = "error flushing memtable to disk"
+	tableNotCreated = "error while creating table"
 )
 
 // attachTimeout is how long a compaction waits for Attach. If badger.Open fails after it has started the compactors, it waits for them.
@@ -32,7 +42,7 @@ const attachTimeout = 30 * time.Second
 // compactor logs each step in its own goroutine, and so waits for the Guard.
 //
 // Only one compaction runs at a time, and none after a loss. So the manifest's last compaction is the only one that can be incomplete,
-// and WithoutLastCompaction can undo it. The methods that Badger does not call accept a nil Guard, which guards nothing.
+// and WithoutUnfinished can undo it. The methods that Badger does not call accept a nil Guard, which guards nothing.
 type Guard struct {
 	badger.Logger
 	beforeTable func()
@@ -42,6 +52,8 @@ type Guard struct {
 
 	mu      sync.Mutex                 // serializes changes of running, and guards compaction.built
 	running atomic.Pointer[compaction] // nil: there is none; one that has dropped a table remains
+
+	unfinished atomic.Pointer[error] // matches ErrUnfinished
 }
 
 // compaction is a compaction that has begun to write tables.
@@ -81,13 +93,39 @@ func (g *Guard) Debugf(format string, args ...any) {
 	}
 }
 
-// Warningf notices the end of a compaction that has failed.
+// Warningf notices a compaction that has failed after it has begun to write tables.
 func (g *Guard) Warningf(format string, args ...any) {
-	g.Logger.Warningf(format, args...)
-
 	if strings.HasPrefix(format, compactionFailed) {
-		g.finish(argument[int](args, 0))
+		if c := g.running.Load(); c != nil && c.compactor == argument[int](args, 0) {
+			c.loss = g.noteUnfinished(argument[error](args, 1))
+			close(c.checked)
+			g.halt(c.loss)
+		}
 	}
+	g.Logger.Warningf(format, args...)
+}
+
+// Errorf notices a flush that has failed in the manifest. If Badger repeated it, it would delete the write-ahead log.
+func (g *Guard) Errorf(format string, args ...any) {
+	if strings.HasPrefix(format, flushFailed) {
+		if cause := argument[error](args, 0); cause != nil && !strings.HasPrefix(cause.Error(), tableNotCreated) {
+			g.halt(g.noteUnfinished(cause))
+		}
+	}
+	g.Logger.Errorf(format, args...)
+}
+
+// noteUnfinished returns the error that Confirm returns from now on.
+func (g *Guard) noteUnfinished(cause error) error {
+	err := fmt.Errorf("%w: %w", ErrUnfinished, cause)
+	g.unfinished.Store(&err)
+	return err
+}
+
+// halt logs an error, and never returns to Badger. So the database cannot be closed cleanly either.
+func (g *Guard) halt(err error) {
+	g.Logger.Errorf("%v", err)
+	select {}
 }
 
 // argument returns an argument of a log line, or zero if it has another type.
@@ -130,21 +168,17 @@ func (g *Guard) add(compactor int, keys uint64) (other *compaction) {
 	return nil
 }
 
-// finish checks a compactor's compaction, and deletes its inputs. After a loss it never returns, so that the database cannot be closed
-// cleanly either.
+// finish checks a compactor's compaction, and deletes its inputs. After a loss it never returns.
 func (g *Guard) finish(compactor int) {
 	c := g.running.Load()
 	if c == nil || c.compactor != compactor {
 		return
 	}
 
-	if g.tree.hasReplaced(c.before) { // otherwise it has failed without an effect
-		c.loss = c.compare(g.tree.tables())
-	}
+	c.loss = c.compare(g.tree.tables())
 	close(c.checked)
 	if c.loss != nil {
-		g.Errorf("%v", c.loss)
-		select {}
+		g.halt(c.loss)
 	}
 
 	if err := g.tree.release(c.before); err != nil {
@@ -176,12 +210,18 @@ func (c *compaction) compare(now []*table.Table) error {
 	return nil
 }
 
-// Confirm returns nil if no keys were missing in the reads that have returned so far. Otherwise the error matches ErrDroppedTable.
+// Confirm returns nil if no keys were missing in the reads that have returned so far, and the manifest is sound. Otherwise the
+// error matches ErrDroppedTable or ErrUnfinished.
+//
 // It waits only between the moment at which a compaction replaces its inputs and its check, and so never for the disk.
 func (g *Guard) Confirm() error {
 	if g == nil {
 		return nil
 	}
+	if err := g.unfinished.Load(); err != nil {
+		return *err
+	}
+
 	c := g.running.Load()
 	if c == nil || !g.tree.hasReplaced(c.before) {
 		return nil

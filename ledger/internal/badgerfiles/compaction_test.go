@@ -72,7 +72,7 @@ func TestLargeGuardPassesSoundCompactions(t *testing.T) {
 	dir := t.TempDir()
 	var compactions, written atomic.Int64
 	guard := NewGuard(compactionLog{t, func() {
-		if manifest, err := WithoutLastCompaction(dir); manifest == nil {
+		if manifest, err := WithoutUnfinished(dir); manifest == nil {
 			t.Errorf("a compaction cannot be undone before its check: %v", err)
 		}
 		compactions.Add(1)

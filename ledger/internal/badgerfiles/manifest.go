@@ -24,8 +24,8 @@ import (
 //
 // After a crash there may be tables that are not listed yet. Their content is still in other files:
 // in a write-ahead log if a memtable was being flushed, or in the listed tables that were being
-// compacted. The last record of the manifest may also be a torn write. The result is that for the
-// manifest of WithoutLastCompaction, if there is one.
+// compacted. The last record of the manifest may also be a torn write. The result leaves out a
+// compaction that WithoutUnfinished undoes.
 func listedTables(dir string, closed bool) (listed, unlisted []uint64, err error) {
 	name := badger.ManifestFilename
 	raw, err := os.ReadFile(filepath.Join(dir, name))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
@@ -38,6 +39,20 @@ func OpenTables(dir string, closed bool, logs []Log) (*Tables, error) {
 	if err != nil {
 		return nil, err
 	}
+	var flush *record
+	if !closed {
+		raw, err := readManifest(dir)
+		if err != nil {
+			return nil, err
+		}
+		if flush, err = failedFlush(dir, raw); err != nil {
+			return nil, err
+		}
+	}
+	if flush != nil {
+		listed = slices.DeleteFunc(listed, func(id uint64) bool { return id == flush.created[0] })
+	}
+
 	ts := &Tables{list: make([]*tableFile, len(listed))}
 	var opening errgroup.Group
 	opening.SetLimit(parallelOpens)
@@ -50,7 +65,11 @@ func OpenTables(dir string, closed bool, logs []Log) (*Tables, error) {
 			return nil
 		})
 	}
-	if err = opening.Wait(); err == nil {
+	err = opening.Wait()
+	if err == nil && flush != nil && !followsTables(logs, ts.MaxVersion()) {
+		err = &TableError{table.NewFilename(flush.created[0], dir), errors.New("the file is missing or empty, and no log has its contents")}
+	}
+	if err == nil {
 		err = checkUnlisted(dir, ts.MaxVersion(), unlisted, logs)
 	}
 	if err != nil {

@@ -29,23 +29,75 @@ type record struct {
 	created, deleted []uint64
 }
 
-// WithoutLastCompaction returns the manifest of a database that was not closed cleanly, without the record of its last compaction.
-// It returns nil unless all inputs of that compaction are still there. Guard may then not have checked the outputs, or have found
-// one missing. If they are complete, undoing the compaction only costs its repetition.
-func WithoutLastCompaction(dir string) ([]byte, error) {
-	raw, err := os.ReadFile(filepath.Join(dir, badger.ManifestFilename))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
+// WithoutUnfinished returns the manifest of a database that was not closed cleanly without the following records, or nil if it has
+// neither. OpenTables must have accepted the database.
+//
+//   - That of the last compaction, if all its inputs are still there. Guard may then not have checked the outputs, or have found
+//     one missing. If they are complete, undoing the compaction only costs its repetition.
+//   - That of the last flush, if it has failed: see failedFlush.
+func WithoutUnfinished(dir string) ([]byte, error) {
+	raw, err := readManifest(dir)
 	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w", badger.ManifestFilename, err)
-	}
-
-	r, err := undoableCompaction(dir, raw)
-	if r == nil {
 		return nil, err
 	}
-	return slices.Delete(raw, r.from, r.to), nil
+
+	size := len(raw)
+	for _, find := range []func(string, []byte) (*record, error){undoableCompaction, failedFlush} {
+		r, err := find(dir, raw)
+		if err != nil {
+			return nil, err
+		}
+		if r != nil {
+			raw = slices.Delete(raw, r.from, r.to)
+		}
+	}
+	if len(raw) == size {
+		return nil, nil
+	}
+	return raw, nil
+}
+
+// readManifest returns nil if there is no manifest.
+func readManifest(dir string) ([]byte, error) {
+	raw, err := os.ReadFile(filepath.Join(dir, badger.ManifestFilename))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("reading %s: %w", badger.ManifestFilename, err)
+	}
+	return raw, nil
+}
+
+// failedFlush returns the last flush in a manifest, if its table is listed, but truncated to nothing or removed. Badger does that if it
+// cannot sync the record. Only the write-ahead logs can prove that no keys are lost: see followsTables.
+func failedFlush(dir string, manifest []byte) (*record, error) {
+	var last *record
+	for r := recordAt(manifest, manifestHeaderSize); r != nil; r = recordAt(manifest, r.to) {
+		switch {
+		case len(r.deleted) == 0 && len(r.created) == 1:
+			last = r
+		case last != nil && slices.Contains(r.deleted, last.created[0]):
+			last = nil
+		}
+	}
+	if last == nil {
+		return nil, nil
+	}
+
+	path := table.NewFilename(last.created[0], dir)
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return last, nil
+	case err != nil:
+		return nil, &TableError{path, err}
+	case info.Size() == 0:
+		return last, nil
+	}
+	return nil, nil
+}
+
+// followsTables reports whether write-ahead logs begin with the first transaction that the tables lack, or before it.
+func followsTables(logs []Log, maxVersion uint64) bool {
+	return len(logs) > 0 && logs[0].Txns > 0 && logs[0].firstVersion <= maxVersion+1
 }
 
 // undoableCompaction returns the last compaction in a manifest, or nil unless all its inputs are still there.

@@ -328,7 +328,11 @@ func (b *backup) copyParts(ctx context.Context) (limit uint64, err error) {
 			return 0, err
 		}
 	}
-	if b.lock, err = checkParts(b.copyDir(), b.peer.Genesis); err != nil {
+	b.lock, err = checkParts(b.copyDir(), b.peer.Genesis)
+	if isSystemFailure(err) {
+		return 0, fmt.Errorf("checking the copy of the home: %w", err)
+	}
+	if err != nil {
 		return 0, errkind.Invalidf("the home is damaged, and the backup was not changed: %s", strings.ReplaceAll(err.Error(), b.copyDir(), b.peer.Dir))
 	}
 	if !b.lock.exists || b.lock.height < b.height {

@@ -88,6 +88,9 @@ func openTar(dir string) (*homeTar, error) {
 func (t *homeTar) close() { t.file.Close() }
 
 func (t *homeTar) damaged(err error) error {
+	if isSystemFailure(err) {
+		return fmt.Errorf("reading %s: %w", t.file.Name(), err)
+	}
 	if errors.Is(err, errkind.ErrNewer) {
 		return errkind.Invalidf("%s: %w", t.file.Name(), err)
 	}
@@ -198,7 +201,11 @@ func (t *homeTar) checkUnlisted() error {
 	if err != nil {
 		return err
 	}
-	if _, err := checkParts(dir, t.genesis); err != nil {
+	_, err = checkParts(dir, t.genesis)
+	if isSystemFailure(err) {
+		return fmt.Errorf("checking the parts of %s: %w", t.file.Name(), err)
+	}
+	if err != nil {
 		return t.damaged(errors.New(strings.ReplaceAll(err.Error(), dir+string(filepath.Separator), "")))
 	}
 	return nil

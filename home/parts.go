@@ -200,6 +200,12 @@ func checkParts(dir string, g *genesis.Genesis) (lockInfo, error) {
 	return checkLock(dir, g)
 }
 
+// isSystemFailure reports whether a file could not be read for a reason that says nothing about its content.
+func isSystemFailure(err error) bool {
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return slices.Contains([]syscall.Errno{syscall.EIO, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}, errno)
+}
+
 func checkLock(dir string, g *genesis.Genesis) (lockInfo, error) {
 	height, err := ordering.VerifyLock(filepath.Join(dir, homefile.Lock), g.ID(), block.Tip{ID: g.ID()})
 	if errors.Is(err, ordering.ErrNoLock) {

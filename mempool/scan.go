@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"grapevine/block"
 	"grapevine/durable"
@@ -193,7 +194,10 @@ func (j *journal) dropTorn(h head, file *os.File, at int64) (int64, error) {
 	return int64(len(tail)), nil
 }
 
-// damaged returns the error for a damaged segment, with the remedy.
+// damaged returns the error for a damaged segment, with the remedy. A failed read proves no damage.
 func damaged(path string, at int64, err error) error {
+	if errors.Is(err, syscall.EIO) {
+		return fmt.Errorf("%s, offset %d: %w: look at the system's log, since the disk cannot be read", path, at, err)
+	}
 	return fmt.Errorf("%s, offset %d: %w: move the file away to start without the acknowledged transactions in it", path, at, err)
 }

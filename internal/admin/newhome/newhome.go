@@ -222,6 +222,8 @@ func ConfigPath(home string) (string, error) {
 	p, path := Dir{Path: home}, filepath.Join(home, homefile.Config)
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return path, nil
+	} else if err != nil {
+		return "", err
 	}
 	err := p.inspectConfig()
 	return p.config, err

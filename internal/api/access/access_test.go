@@ -18,6 +18,16 @@ import (
 
 var must = testkit.NoError
 
+// If the system cannot tell whether a node has had tokens, the API neither opens nor asks for a token file that may never have existed.
+func TestUnreadableMarkIsAnError(t *testing.T) {
+	notDirectory := filepath.Join(t.TempDir(), "file")
+	must(t, os.WriteFile(notDirectory, nil, 0o600))
+
+	if _, err := Open(Settings{}, notDirectory, slog.New(slog.DiscardHandler), nil); err == nil || !strings.Contains(err.Error(), "not a directory") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
 func TestInvalidSettings(t *testing.T) {
 	withCA := func(scopes ...string) Settings {
 		return Settings{CertFile: "a", KeyFile: "b", ClientCAFile: "c", ClientScopes: scopes}

@@ -62,8 +62,13 @@ func Open(s Settings, dir string, log *slog.Logger, onChange func(*Policy)) (*Au
 	if a.keyPair, err = openKeyPair(paths, log); err != nil {
 		return nil, err
 	}
-	if dir != "" && !exists(filepath.Join(dir, homefile.Secured)) {
-		a.unmarked = filepath.Join(dir, homefile.Secured)
+	if dir != "" {
+		mark := filepath.Join(dir, homefile.Secured)
+		if _, err := os.Lstat(mark); errors.Is(err, fs.ErrNotExist) {
+			a.unmarked = mark
+		} else if err != nil {
+			return nil, fmt.Errorf("finding out whether the API has had tokens: %w", err)
+		}
 	}
 	first := &Policy{Secured: s.Secure() || dir != "" && a.unmarked == ""}
 	first.Anonymous, _ = s.anonymous() // Check has returned the errors

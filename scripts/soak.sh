@@ -26,6 +26,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --views [N]
        scripts/soak.sh --flips
        scripts/soak.sh --backups
+       scripts/soak.sh --faults [D [PROGRAM]]
        scripts/soak.sh --lives [D [bft|raft|any]]
        scripts/soak.sh --scenarios
        scripts/soak.sh --simulate [N]
@@ -102,6 +103,9 @@ Usage: scripts/soak.sh --long
   --backups     instead of a testnet: 2,000 new cases in which an update of a backup is killed,
                 fails or overlaps with another, and a file is deleted, cut or changed. A restore
                 gives the same peer and chain, or names the file
+  --faults D    instead of a testnet: for the time D (default 30m), strace makes one call after
+                another of a real peer to the file system fail, or kills the peer there. It goes
+                on or stops with the cause, and loses nothing. PROGRAM is another peer to test
   --lives D     instead of a testnet: new random lives of a network for the time D (default
                 10m), in virtual time: operators do all that the manual allows, under load.
                 With bft after the time all lives use BFT or switch to it, with raft none
@@ -456,6 +460,11 @@ while (($#)); do
 	--model) alone "$@" && exec internal/ordering/bft/model/check.sh ;;
 	--flips) alone "$@" && GRAPEVINE_FLIPS=1 exec go test -count=1 -v -run '^TestLargeFlips$|^TestLargeFlippedBytesInSpans$' -timeout 60m ./cmd/peer ./ledger ;;
 	--backups) alone "$@" && exec go test -count=1 -run '^TestLargeBackupsUnderFaults$' -timeout 60m ./home -seeds 2000 -first-seed "$(date +%s)" ;;
+	--faults)
+		(($# <= 3)) || die "--faults wants a time and a program, and nothing after them"
+		command -v strace >/dev/null || die "--faults needs strace"
+		exec go test -count=1 -v -run '^TestCampaign$' -timeout 0 ./cmd/internal/faulttest -for "${2-30m}" -peer "${3:+$(realpath -- "$3")}"
+		;;
 	--byzantine) byzantine "${@:2}" ;;
 	--abci) abci "${@:2}" ;;
 	--cosmos) cosmos "${@:2}" ;;

@@ -30,7 +30,7 @@ Without arguments it runs the quick steps, which need only Go and take a few min
   package    this platform's archive, unpacked outside the checkout, commits a transaction
 
 Those need Git, a C compiler, Python with cryptography, Node, npm, micromamba, OpenSSL, OpenSSH,
-curl, jq, HAProxy, ShellCheck and Chromium, and a few tests need root. A step that cannot run is skipped,
+curl, jq, strace, HAProxy, ShellCheck and Chromium, and a few tests need root. A step that cannot run is skipped,
 and named at the end. If CI is set, that is a failure. A test that skips itself is only counted.
  On Debian, .ci/run installs the packages. On macOS,
 the steps browser and package need GNU's tar and coreutils.
@@ -118,7 +118,7 @@ skip() { printf 'skipped %s\n' "$1" | tee -a "$work/skipped"; }
 # Records which programs and privileges are missing, since the tests that need them skip themselves in silence.
 note_missing() {
 	local program
-	for program in curl haproxy jq node openssl ssh-agent; do
+	for program in curl haproxy jq node openssl ssh-agent strace; do
 		command -v "$program" >/dev/null || skip "the tests that need $program"
 	done
 

@@ -16,7 +16,8 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: golang:1.26-bookworm
-      options: --init # testnets leave orphans to be reaped
+      # Testnets leave orphans to be reaped. With --faults, strace attaches to peers, whose homes are in /dev/shm.
+      options: --init --shm-size=1g --cap-add=SYS_PTRACE
     timeout-minutes: 240
     strategy:
       fail-fast: false
@@ -27,6 +28,7 @@ jobs:
           - --backups
           - --byzantine 100 --kinds 'killed,paused,restored,run twice,censor,full censor,planned stop'
           - --cosmos
+          - --faults 3h
           - --figures 10 '^TestSoak'
           - --figures 10 '^Test([^S]|S[^o]|So[^a])' # all other tests
           - --flips

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/diskwatch"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
@@ -84,7 +85,7 @@ func RemoveUnlistedTables(dir string) error {
 	for _, id := range unlisted {
 		path := table.NewFilename(id, dir)
 		if info, statErr := os.Stat(path); statErr == nil && !info.IsDir() { // Badger ignores directories too
-			err = errors.Join(err, os.Remove(path))
+			err = errors.Join(err, diskwatch.Remove(path))
 		}
 	}
 	return err

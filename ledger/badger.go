@@ -43,7 +43,7 @@ var valueLogFileSize int64 = 64 << 20
 // commitSpace returns the minimum free disk space for a commit. Badger writes to memory-mapped
 // files, so that a full disk would kill the process. The space for the block itself is reserved
 // separately (see reservation). The minimum is for the files that Badger writes in the background: a
-// new file of each kind, the flush of a memtable, and a compaction of the five tables of level 0.
+// new file of each kind, the flush of a memtable, and a compaction (see compactionSpace).
 func commitSpace(l block.Limits) uint64 {
 	return max(minFree, uint64(2*int64(l.MaxBodyBytes)+8*memTableSize(l)))
 }
@@ -69,6 +69,7 @@ type badgerStore struct {
 	pages        logPages     // guarded by Ledger.commitLock
 	commitSpace  uint64       // minimum free disk space for a commit
 	closeSpace   uint64       // minimum free disk space for closing cleanly
+	leastSpace   uint64       // the part of commitSpace that a compaction must leave free
 
 	lastSynced time.Time // modification time of dir at the last sync; zero: dir must be synced; guarded by Ledger.commitLock
 	// hasNewFiles means that dir may have changed since space was last reserved. Badger creates logs only during a commit.
@@ -113,6 +114,7 @@ func openDir(dir string, rules *chain.Rules, logger *slog.Logger) (*badgerStore,
 // openDB opens the database with memtables that are large enough for blocks within the given limits.
 func (s *badgerStore) openDB(l block.Limits) error {
 	s.commitSpace, s.closeSpace = commitSpace(l), uint64(2*memTableSize(l))
+	s.leastSpace = commitSpace(l) - compactionSpace(l)
 	if err := s.checkFree(s.closeSpace + 2*reserveStep); err != nil { // Open checks the space for commits, after it has pruned the ledger
 		return fmt.Errorf("opening ledger: %w", err)
 	}
@@ -180,6 +182,10 @@ func badgerOptions(dir string, l block.Limits, log badger.Logger) badger.Options
 	o.MemTableSize = max(memTableSize(l), badgerfiles.WALMemTableSize(dir))
 	o.NumMemtables = 1
 	o.NumCompactors = 2
+	o.BaseTableSize = tableSize
+	o.TableSizeMultiplier = 1
+	o.LevelSizeMultiplier = levelRatio
+	o.NumLevelZeroTablesStall = maxLevelZeroTables
 	o.ValueThreshold = valueThreshold
 	o.ValueLogFileSize = valueLogFileSize
 	return o
@@ -306,6 +312,9 @@ func (s *badgerStore) commit(writes []write) error {
 	if err := s.reservations.reserveSpace(s.dir, writes, s.hasNewFiles); err != nil {
 		return err
 	}
+	if s.hasNewFiles {
+		s.guard.PreventLevelZeroMerges()
+	}
 	s.hasNewFiles = false
 
 	txn := s.db.NewTransaction(true) // commitTxn discards the transaction
@@ -339,8 +348,21 @@ func (w write) isInValueLog() bool {
 	return len(w.value) >= valueThreshold || w.key[0] == prefixBody
 }
 
-// checkSpace returns an error if there is too little free disk space for a commit.
-func (s *badgerStore) checkSpace() error { return s.checkFree(s.commitSpace) }
+// checkSpace returns an error if there is too little free disk space for a commit. A running compaction may have borrowed its part
+// of that space, which it returns when it deletes its inputs.
+func (s *badgerStore) checkSpace() error {
+	wasCompacting := s.guard.IsCompacting()
+	err := s.checkFree(s.commitSpace)
+	if err == nil {
+		return nil
+	}
+
+	isBorrowed := wasCompacting || s.guard.IsCompacting()
+	if isBorrowed && s.checkFree(s.leastSpace) == nil {
+		return nil
+	}
+	return err
+}
 
 // checkFree returns an error if less than so many bytes of disk space are free, or less than one inode for each MiB of them.
 func (s *badgerStore) checkFree(needed uint64) error {

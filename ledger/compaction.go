@@ -12,9 +12,26 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
+	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/ledger/internal/badgerfiles"
 )
+
+const (
+	// tableSize is the size of the tables that a compaction writes, at all levels. Its memory and its disk space are multiples of
+	// this size. Smaller tables take more open files.
+	tableSize = 3 << 20
+	// levelRatio is how much larger each level is than the one above it. A compaction rewrites about so many tables of the next level.
+	// With a lower ratio, the first of Badger's six levels would grow below a billion transactions.
+	levelRatio = 6
+	// maxLevelZeroTables is the number of tables in level 0 at which commits wait for a compaction. That begins at five, and rewrites them all.
+	maxLevelZeroTables = 7
+)
+
+// compactionSpace returns the part of commitSpace that is for a compaction. The tables of level 0 grow with the memtables.
+func compactionSpace(l block.Limits) uint64 {
+	return uint64(max(40<<20, 5*memTableSize(l)))
+}
 
 // spareFiles is the number of inodes and of file descriptors that must be free before a compaction creates a table. It writes up
 // to 13 tables at once.
@@ -27,24 +44,39 @@ const droppedTableRemedy = "no data is lost, and the next start undoes the compa
 // unfinishedRemedy follows an error that matches badgerfiles.ErrUnfinished.
 const unfinishedRemedy = "no data is lost, and the next start undoes the change: check the volume's free space and the system's log, and start again"
 
-// shortageGate makes the compactions of a store wait while inodes or file descriptors are short, since a failure would stop the node.
+// shortageGate makes the compactions of a store wait while disk space, inodes or file descriptors are short, since a failure would stop
+// the node. Without disk space it would end the process by SIGBUS.
 type shortageGate struct {
-	store   *badgerStore
-	isOpen  atomic.Bool // Badger is being closed, and waits for its compaction
-	warning sync.Once
+	store     *badgerStore
+	leastFree uint64      // the free disk space that a new table needs
+	isClosing atomic.Bool // Badger is being closed, and waits for its compaction
+	warning   sync.Once
 }
 
-// wait returns when a compaction may create a table.
-func (g *shortageGate) wait() {
-	for !g.isOpen.Load() {
-		err := errors.Join(checkInodes(g.store.dir, spareFiles), checkDescriptors(spareFiles))
-		if err == nil {
-			return
+// wait returns nil when a compaction may create a table. It does not keep Close or a commit waiting: the compaction then tries,
+// unless the disk is full.
+func (g *shortageGate) wait() error {
+	for {
+		lackOfSpace := g.checkSpace()
+		lack := errors.Join(lackOfSpace, checkInodes(g.store.dir, spareFiles), checkDescriptors(spareFiles))
+		isAwaited := g.isClosing.Load() || g.store.guard.LevelZeroTables() >= maxLevelZeroTables
+		if lack == nil || isAwaited {
+			return lackOfSpace
 		}
 
-		g.warning.Do(func() { g.store.log.logger.Warn("the ledger's compaction waits", "dir", g.store.dir, "err", err) })
+		g.warning.Do(func() { g.store.log.logger.Warn("the ledger's compaction waits", "dir", g.store.dir, "err", lack) })
 		time.Sleep(shortageRetry)
 	}
+}
+
+// checkSpace returns an error if another table would take space that commits need. That happens only to a compaction which exceeds
+// compactionSpace, or if another program has filled the disk.
+func (g *shortageGate) checkSpace() error {
+	free, err := freeSpace(g.store.dir)
+	if err != nil || free >= g.leastFree {
+		return nil // a commit reports a disk that fails
+	}
+	return fmt.Errorf("a compaction needs more than the %d MiB that are free below %s: %w", free>>20, g.store.dir, errNoSpace)
 }
 
 // checkInodes returns an error if fewer than so many files can be created below a directory.
@@ -71,7 +103,7 @@ func checkDescriptors(needed int) error {
 
 // openGuarded opens Badger with a guard for its compactions.
 func (s *badgerStore) openGuarded(o badger.Options) (err error) {
-	s.gate = &shortageGate{store: s}
+	s.gate = &shortageGate{store: s, leastFree: s.leastSpace + tableSize}
 	s.guard = badgerfiles.NewGuard(s.log, s.gate.wait)
 	o.Logger = s.guard
 	if s.db, err = badger.Open(o); err != nil {
@@ -91,7 +123,7 @@ func (s *badgerStore) closeBadger() error {
 	}
 
 	if s.gate != nil {
-		s.gate.isOpen.Store(true)
+		s.gate.isClosing.Store(true)
 	}
 	return s.db.Close()
 }

@@ -30,12 +30,18 @@ const compactedTables = 5
 
 // withTables returns a closed ledger whose next Open begins a compaction within a second. Each table has a block of so many transactions.
 func withTables(t *testing.T, txs int) (c *blockMaker, dir string) {
-	c, dir = newChain(t, genesis.Limits{}), t.TempDir()
+	dir = t.TempDir()
+	return writeTables(t, dir, compactedTables, txs), dir
+}
+
+// writeTables writes a ledger with so many tables in level 0.
+func writeTables(t *testing.T, dir string, tables, txs int) *blockMaker {
+	c := newChain(t, genesis.Limits{})
 	size, delay := maxVerifiedAtOpen, tableCheckDelay
 	defer func() { maxVerifiedAtOpen, tableCheckDelay = size, delay }()
 	verifyTablesLater(t) // Badger does not compact meanwhile
 
-	for range compactedTables {
+	for range tables {
 		l := c.open(dir)
 		b := c.seal(c.tip, c.unsignedTxs(txs, block.TxOverhead+8))
 		c.tip, c.blocks = b.Tip(), append(c.blocks, b)
@@ -44,7 +50,7 @@ func withTables(t *testing.T, txs int) (c *blockMaker, dir string) {
 			t.Fatal(err)
 		}
 	}
-	return c, dir
+	return c
 }
 
 // tableBuiltLine is part of the line that a compaction logs before it creates a table.

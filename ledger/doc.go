@@ -103,12 +103,25 @@
 //
 // To make a dropped table rare, a compaction waits while inodes or file descriptors are short, and a commit needs 64 free inodes.
 //
+// # The size of a compaction
+//
+// By default Badger doubles its tables at each level, so its compactions grow with the chain. Here all tables have 3 MiB. Spans could not
+// bound the index instead, since one span has at least max_lifetime blocks. The price is an open file and a mapping for every 35,000
+// transactions, and a second mapping until the tables are verified. A billion transactions then stay below Linux's default of 65,530
+// mappings. Tables of 2 MiB would not.
+//
+// Badger chooses a table by its age, and not by how many others it overlaps, so no option bounds the disk space strictly. A compaction
+// may use 40 MiB of the reserve, and commits count these as free meanwhile. If it needs more than the disk has beside the rest of the
+// reserve, it waits. If Close or a commit would have to wait for it, the ledger fails instead, and the next Open deletes its tables.
+//
+// Its memory depends only on the size of the tables, with one exception that badgerfiles.Guard.PreventLevelZeroMerges removes.
+//
 // # Memory
 //
 // A span from which only old blocks are read takes about 0.2 MB of memory and 8 goroutines, once a block was read.
 //
 // An open ledger without blocks takes about 2 MB of memory and 12 goroutines. With blocks it
 // also needs memory for two or three memtables (7 MiB each with the default limits) and for the
-// cache of recent blocks. Pages of the memory-mapped files count as resident memory too, but the
+// cache of recent blocks. A compaction takes 6 MiB for each table that it is building. Pages of the memory-mapped files count as resident memory too, but the
 // operating system can reclaim them.
 package ledger

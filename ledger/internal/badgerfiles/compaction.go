@@ -19,7 +19,7 @@ import (
 var ErrDroppedTable = errors.New("a compaction of the index could not write all its tables")
 
 // ErrUnfinished is matched if a flush or a compaction has failed after it had written its tables. Badger then deletes these tables,
-// although the manifest may list them, in the file or in memory.
+// although the manifest may list them, in the file or in memory. It is also matched if a compaction was refused a table.
 var ErrUnfinished = errors.New("a change of the index's tables has failed")
 
 // The beginnings of the formats with which a compactor logs its steps. The first argument is the compactor's number.
@@ -45,7 +45,7 @@ const attachTimeout = 30 * time.Second
 // and WithoutUnfinished can undo it. The methods that Badger does not call accept a nil Guard, which guards nothing.
 type Guard struct {
 	badger.Logger
-	beforeTable func()
+	beforeTable func() error
 
 	attached chan struct{} // closed when tree is set
 	tree     *tree         // nil: the linked release of Badger has other fields
@@ -68,8 +68,8 @@ type compaction struct {
 }
 
 // NewGuard returns the logger for a database that compacts. It passes all lines on to log. A compaction calls beforeTable before it
-// creates a file. The caller must call Attach when badger.Open has returned the database.
-func NewGuard(log badger.Logger, beforeTable func()) *Guard {
+// creates a file, and halts after an error. The caller must call Attach when badger.Open has returned the database.
+func NewGuard(log badger.Logger, beforeTable func() error) *Guard {
 	return &Guard{Logger: log, beforeTable: beforeTable, attached: make(chan struct{})}
 }
 
@@ -77,9 +77,45 @@ func NewGuard(log badger.Logger, beforeTable func()) *Guard {
 // release of Badger.
 func (g *Guard) Attach(db *badger.DB) bool {
 	g.tree = treeOf(db)
+	g.PreventLevelZeroMerges()
 	close(g.attached)
 	return g.tree != nil
 }
+
+// neverOld is a time of creation with which a table stays young.
+var neverOld = time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC)
+
+// PreventLevelZeroMerges keeps Badger from merging the present tables of level 0 with each other, as it does if compaction has fallen
+// behind. The builder of such a table allocates 256 MiB, and no option limits that. A merge takes four tables that are at least
+// 10 s old, so the caller must call the method again before four more are flushed. It returns the number of tables that
+// were still at risk.
+func (g *Guard) PreventLevelZeroMerges() (atRisk int) {
+	if g == nil || g.tree == nil {
+		return 0
+	}
+
+	zero := g.tree.levels[0]
+	zero.lock.Lock()
+	defer zero.lock.Unlock()
+	for _, t := range *zero.tables {
+		if !t.CreatedAt.Equal(neverOld) {
+			t.CreatedAt = neverOld // only in memory; nothing else reads it at level 0
+			atRisk++
+		}
+	}
+	return atRisk
+}
+
+// LevelZeroTables returns the number of tables in level 0. Attach must have returned true.
+func (g *Guard) LevelZeroTables() int {
+	zero := g.tree.levels[0]
+	zero.lock.RLock()
+	defer zero.lock.RUnlock()
+	return len(*zero.tables)
+}
+
+// IsCompacting reports whether a compaction has begun to write tables, and has not yet deleted its inputs.
+func (g *Guard) IsCompacting() bool { return g != nil && g.running.Load() != nil }
 
 // Debugf follows the steps of a compaction.
 func (g *Guard) Debugf(format string, args ...any) {
@@ -148,7 +184,9 @@ func (g *Guard) expectTable(compactor int, keys uint64) {
 	for other := g.add(compactor, keys); other != nil; other = g.add(compactor, keys) {
 		<-other.released
 	}
-	g.beforeTable()
+	if err := g.beforeTable(); err != nil {
+		g.halt(g.noteUnfinished(err))
+	}
 }
 
 // add adds a table to a compactor's compaction, which begins with its first one. If another compaction is running, add only returns that.

@@ -76,7 +76,7 @@ func TestLargeGuardPassesSoundCompactions(t *testing.T) {
 			t.Errorf("a compaction cannot be undone before its check: %v", err)
 		}
 		compactions.Add(1)
-	}}, func() {})
+	}}, func() error { return nil })
 	db := testkit.Must(badger.Open(smallTree(dir).WithLogger(guard)))
 	treeOf(db).setRewriteAfter(10)
 	if !guard.Attach(db) {

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"grapevine/internal/api/access"
+	"grapevine/internal/text/auditlog"
 )
 
 // In each window, the first refusals have lines of their own, and one line counts the rest. So strangers cannot flood the log.
@@ -45,22 +46,30 @@ type accessLog struct {
 
 // operation logs the end of the operation that ctx belongs to. The error is a pointer, so that the call can be deferred.
 func (l *accessLog) operation(ctx context.Context, err *error, details ...any) {
+	l.record(ctx, auditlog.OutcomeOf(ctx, *err), *err, details...)
+}
+
+// record logs an operation with an outcome. The error may be nil.
+func (l *accessLog) record(ctx context.Context, outcome auditlog.Outcome, err error, details ...any) {
 	who, _ := ctx.Value(requesterKey{}).(requester)
-	attrs := append(who.attrs(), details...)
-	switch {
-	case *err == nil:
-		l.log.Info("api operation", append(attrs, "outcome", "done")...)
-	case scopeOf(who.route) == access.Operate:
-		l.log.Info("api operation", append(attrs, "outcome", "failed", "err", clipped(*err))...)
-	default: // every client that may submit can cause any number of these
-		l.refusal(who, *err)
+	if outcome == auditlog.Failed && scopeOf(who.route) != access.Operate { // every client that may submit can cause any number of these
+		l.refusal(who, err)
+		return
 	}
+
+	attrs := append(who.attrs(), details...)
+	attrs = append(attrs, "outcome", string(outcome))
+	if err != nil {
+		attrs = append(attrs, "err", clipped(err))
+	}
+	auditlog.Logger(l.log, auditlog.Operation).Info("api operation", attrs...)
 }
 
 // refusal logs or counts a refused request.
 func (l *accessLog) refusal(who requester, err error) {
 	if l.hasRoom() {
-		l.log.Info("api request refused", append(who.attrs(), "code", connect.CodeOf(err).String(), "err", clipped(err))...)
+		attrs := append(who.attrs(), "code", connect.CodeOf(err).String(), "err", clipped(err))
+		auditlog.Logger(l.log, auditlog.Refusal).Info("api request refused", attrs...)
 	}
 }
 
@@ -94,7 +103,7 @@ func (l *accessLog) summarize() {
 	l.mu.Unlock()
 
 	if omitted > 0 {
-		l.log.Info("more api requests refused", "count", omitted)
+		auditlog.Logger(l.log, auditlog.Refusal).Info("more api requests refused", "count", omitted)
 	}
 }
 

@@ -8,12 +8,15 @@ import (
 	"connectrpc.com/connect"
 
 	"grapevine/api/apipb"
+	"grapevine/internal/text/auditlog"
 	"grapevine/ledger"
 )
 
 // PruneLedger implements apipbconnect.NodeHandler.
 func (n *node) PruneLedger(ctx context.Context, req *connect.Request[apipb.PruneLedgerRequest]) (_ *connect.Response[apipb.PruneLedgerResponse], err error) {
-	defer n.accessLog.operation(ctx, &err, "keep", clipped(req.Msg.Keep))
+	ctx = auditlog.WithNotes(ctx)
+	var deleted uint64
+	defer func() { n.accessLog.operation(ctx, &err, "keep", clipped(req.Msg.Keep), "deleted_blocks", deleted) }()
 	if n.cfg.Prune == nil {
 		return nil, refused(errors.New("this node deletes no blocks"))
 	}
@@ -24,7 +27,10 @@ func (n *node) PruneLedger(ctx context.Context, req *connect.Request[apipb.Prune
 
 	oldBase := n.cfg.Ledger.Base()
 	before := n.cfg.Ledger.DiskBytes()
-	if err := n.cfg.Prune(keep); err != nil {
+	err = n.cfg.Prune(keep)
+	deleted = max(n.cfg.Ledger.Base(), oldBase) - oldBase
+	if err != nil {
+		auditlog.Note(ctx, auditlog.Unknown) // it may have deleted some files
 		return nil, err
 	}
 

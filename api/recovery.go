@@ -47,6 +47,8 @@ func refused(err error) error { return connect.NewError(connect.CodeFailedPrecon
 
 // FreezeOrderer implements apipbconnect.NodeHandler.
 func (n *node) FreezeOrderer(ctx context.Context, req *connect.Request[apipb.FreezeOrdererRequest]) (_ *connect.Response[apipb.FreezeOrdererResponse], err error) {
+	ctx, done := n.outlastClient(ctx)
+	defer done()
 	defer n.accessLog.operation(ctx, &err)
 	request, err := chain.DecodeFreezeRequest(req.Msg.Request)
 	if err != nil {
@@ -56,6 +58,7 @@ func (n *node) FreezeOrderer(ctx context.Context, req *connect.Request[apipb.Fre
 		return nil, refused(errNoRecovery)
 	}
 	frozen, blocks, certificate, err := freeze(ctx, n.cfg.Recovery, request)
+	noteIfCutOff(ctx, err)
 	if err != nil {
 		return nil, refused(err)
 	}
@@ -107,8 +110,11 @@ func (n *node) SubmitRecovery(ctx context.Context, req *connect.Request[apipb.Su
 		return nil, invalid("%d blocks: want 1 to %d", count, maxRecoveryBlocks)
 	}
 
+	ctx, done := n.outlastClient(ctx)
+	defer done()
 	heightBefore := n.cfg.Ledger.Tip().Height
 	last, err := n.appendRecovery(ctx, req.Msg.Blocks)
+	noteIfCutOff(ctx, err)
 	if isRepeated := err == nil && last.Height <= heightBefore; !isRepeated { // any client can send blocks that the node has
 		n.accessLog.operation(ctx, &err, "blocks", len(req.Msg.Blocks), "height", last.Height, "id", last.ID.String())
 	}

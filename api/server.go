@@ -214,6 +214,7 @@ func (s *Server) shutdown(ctx context.Context) {
 		s.cfg.Logger.Warn("api requests cut off at shutdown", "after", s.cfg.Grace)
 		s.http.Close()
 	}
+	s.awaitOperations(ctx)
 }
 
 // openStream counts a stream until done is called. It returns an error if there are too many streams.

@@ -17,6 +17,7 @@ import (
 	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/api/cause"
+	"grapevine/internal/text/auditlog"
 	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
@@ -116,6 +117,9 @@ func (n *node) submit(ctx context.Context, txs []*block.Tx, indexes []int, verdi
 	}
 
 	got, err := n.submitInTurn(ctx, txs)
+	if err != nil {
+		n.logChangesInDoubt(ctx, txs, err)
+	}
 	switch {
 	case errors.Is(err, mempool.ErrJournal):
 		// The failure is temporary: the node recovers without a restart when its disk works again.
@@ -137,6 +141,24 @@ func (n *node) submit(ctx context.Context, txs []*block.Tx, indexes []int, verdi
 		}
 	}
 	return nil
+}
+
+// logChangesInDoubt logs the changes of the rules in a submission that has ended without verdicts. Other peers may have them already.
+func (n *node) logChangesInDoubt(ctx context.Context, txs []*block.Tx, err error) {
+	wasNotAdmitted := errors.Is(err, ErrStopping) || ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
+	if wasNotAdmitted {
+		return
+	}
+
+	var ids []string
+	for _, t := range txs {
+		if t.Kind == block.KindConfig {
+			ids = append(ids, t.ID().String())
+		}
+	}
+	if len(ids) > 0 { // one line, since nobody has verified them
+		n.accessLog.record(ctx, auditlog.Unknown, err, "change", clipped(strings.Join(ids, " ")))
+	}
 }
 
 // verdictView converts a verdict for the API. Its texts may come from an application, and protobuf requires UTF-8.

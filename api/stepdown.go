@@ -18,6 +18,8 @@ var errNoSuccessor = errors.New("no other orderer leads yet, though one may stil
 
 // StepDown implements apipbconnect.NodeHandler.
 func (n *node) StepDown(ctx context.Context, req *connect.Request[apipb.StepDownRequest]) (_ *connect.Response[apipb.StepDownResponse], err error) {
+	ctx, done := n.outlastClient(ctx)
+	defer done()
 	defer n.accessLog.operation(ctx, &err)
 	if n.cfg.StepDown == nil {
 		return nil, refused(errors.New("this node is no orderer"))
@@ -26,6 +28,7 @@ func (n *node) StepDown(ctx context.Context, req *connect.Request[apipb.StepDown
 	ctx, cancel := context.WithTimeout(ctx, stepDownTimeout)
 	defer cancel()
 	leader, err := n.cfg.StepDown(ctx)
+	noteIfCutOff(ctx, err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, connect.NewError(connect.CodeDeadlineExceeded, errNoSuccessor)

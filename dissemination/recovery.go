@@ -11,6 +11,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/internal/dissemination/finality"
+	"grapevine/internal/text/auditlog"
 )
 
 // The administrators' closing block, which replaces lost orderers or ends a halt, is not announced. An administrator submits it to some
@@ -98,12 +99,16 @@ func (d *Driver) Recover(ctx context.Context, blocks []chain.Sealed) error {
 		if _, err := d.checkRecovered(last.Block, last.Seal); err != nil { // ends the halt, so that the blocks below can be appended
 			return fmt.Errorf("block %s at height %d: %w", last.ID().Short(), last.Height, err)
 		}
+		if d.Halted() == nil {
+			auditlog.Note(ctx, auditlog.Unknown)
+		}
 	}
 	for _, b := range blocks {
 		if err := d.appendRecovered(ctx, b); err != nil {
 			return fmt.Errorf("block %s at height %d: %w", b.ID().Short(), b.Height, err)
 		}
 	}
+	auditlog.Note(ctx, auditlog.Done)
 	return nil
 }
 
@@ -127,6 +132,7 @@ func (d *Driver) appendRecovered(ctx context.Context, b chain.Sealed) error {
 			return err
 		}
 		c = c.Compact()
+		auditlog.Note(ctx, auditlog.Unknown) // this block stays even if a later one is refused
 		d.post(func(l *loop, now time.Time) {
 			l.blocks.addChecked(c)
 			l.core.Recovered(message.Describe(&c.Block.Header))

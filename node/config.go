@@ -165,7 +165,8 @@ type Config struct {
 	Seed uint64
 	// Software is the name and version that the node reports; "" means "grapevine".
 	Software string
-	// Logger receives the node's log. Nil discards the log.
+	// Logger receives the node's log. Nil discards the log. The lines of the audit log (docs/access.md) reach its handler if that is enabled
+	// for errors. A handler that checks the level again, such as slog.MultiHandler, must be enabled for their level, which is INFO.
 	Logger *slog.Logger
 	// Registry contains the node's metrics while the node is open, and the API serves the registry's metrics. Nil
 	// means a new registry. Each node needs its own registry.

@@ -13,6 +13,8 @@ import (
 	"grapevine/chain"
 	"grapevine/internal/admin/recovery"
 	"grapevine/internal/test/simlinks"
+	"grapevine/internal/test/testkit"
+	"grapevine/internal/text/auditlog"
 	"grapevine/node"
 )
 
@@ -276,4 +278,34 @@ func TestSoakAbandonedAppointmentHasARemedy(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A recovery whose last block is refused has still appended those before it.
+func TestRecoveryThatFailsHalfWayIsNotLoggedAsFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNetwork(t, 2, nil)
+		defer w.stop()
+		w.commit(1, w.tx("the first"), time.Minute)
+		w.stopNode(0)
+		tx := w.change(0, chain.Step{Action: chain.RemoveOrderer, Key: nodeKey(0).Public()}, chain.Step{Action: chain.AddOrderer, Key: nodeKey(1).Public()})
+		h := testkit.Must(w.nodes[1].DraftRecovery(time.Now(), nil, tx, administrator.Public()))
+		closing := block.New(administrator.SignHeader(h), []*block.Tx{tx})
+		h.Height += 5
+		stray := block.New(administrator.SignHeader(h), []*block.Tx{tx})
+
+		for _, tt := range []struct {
+			blocks []*block.Block
+			want   auditlog.Outcome
+		}{
+			{[]*block.Block{stray}, auditlog.Failed},
+			{[]*block.Block{closing, stray}, auditlog.Unknown},
+			{[]*block.Block{closing}, auditlog.Done},
+		} {
+			ctx := auditlog.WithNotes(t.Context())
+			err := w.nodes[1].Recover(ctx, w.sealByAdministrator(tt.blocks...))
+			if got := auditlog.OutcomeOf(ctx, err); got != tt.want {
+				t.Errorf("the outcome is %s, want %s: %v", got, tt.want, err)
+			}
+		}
+	})
 }

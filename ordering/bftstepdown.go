@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/text/auditlog"
 )
 
 // stepDownInterval is the interval at which StepDown checks who leads.
@@ -15,6 +16,8 @@ const stepDownInterval = 250 * time.Millisecond
 // StepDown returns the leader as soon as another orderer leads and has made the last block, which may be so already.
 // If ctx ends before that, the change may still follow.
 func (r *Replica) StepDown(ctx context.Context) (leader block.PublicKey, err error) {
+	auditlog.Note(ctx, auditlog.Unchanged)
+	hasResigned := false
 	for {
 		if rules := r.cfg.State().Rules(); !rules.BFT || !r.takesPart(rules) {
 			return leader, errors.New("this peer is not one of several orderers that agree by BFT")
@@ -24,11 +27,16 @@ func (r *Replica) StepDown(ctx context.Context) (leader block.PublicKey, err err
 		s := r.status.Load()
 		isKnown := s.BFT != nil && s.Leader != block.PublicKey{}
 		if isKnown && s.BFT.Round == 0 && !s.Leads {
+			if hasResigned {
+				auditlog.Note(ctx, auditlog.Done)
+			}
 			return s.Leader, nil
 		}
 
 		select {
 		case r.stepDown <- struct{}{}:
+			hasResigned = hasResigned || s.Leads
+			auditlog.Note(ctx, auditlog.Unknown)
 		case <-r.ended:
 			return leader, errors.New("the orderer has stopped")
 		case <-ctx.Done():

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/text/auditlog"
 )
 
 // FrozenOrderer is the answer of an orderer that signs nothing more in its set.
@@ -25,8 +26,9 @@ type freezing struct {
 }
 
 type freezeResult struct {
-	frozen *FrozenOrderer
-	err    error
+	frozen   *FrozenOrderer
+	err      error
+	isFrozen bool // the orderer signs nothing more in its set, even if err is not nil
 }
 
 // maxFreeze is how long Freeze waits: much longer than a synced write.
@@ -40,6 +42,7 @@ func (r *Replica) Freeze(ctx context.Context, request *chain.FreezeRequest) (*Fr
 	f := freezing{request, make(chan freezeResult, 1)}
 	select {
 	case r.freezes <- f:
+		auditlog.Note(ctx, auditlog.Unknown)
 	case <-r.ended:
 		return nil, errors.New("the node is stopping")
 	case <-ctx.Done():
@@ -47,6 +50,11 @@ func (r *Replica) Freeze(ctx context.Context, request *chain.FreezeRequest) (*Fr
 	}
 	select {
 	case result := <-f.result:
+		if result.isFrozen {
+			auditlog.Note(ctx, auditlog.Done)
+		} else {
+			auditlog.Note(ctx, auditlog.Failed)
+		}
 		return result.frozen, result.err
 	case <-r.ended:
 		return nil, errors.New("the node is stopping")
@@ -114,7 +122,9 @@ func (r *Replica) answerFrozen(frozen chain.Frozen, unsealed []block.ID, certifi
 	return nil
 }
 
+// answerAll answers the requests for which the core has been frozen.
 func (r *Replica) answerAll(result freezeResult) {
+	result.isFrozen = true
 	for _, f := range r.frozen {
 		f.result <- result
 	}

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/text/auditlog"
 )
 
 // Two of four orderers stop at the administrators' request, and order nothing more, also after a restart. The other two are too few.
@@ -80,8 +81,17 @@ func TestRaftFreezesWhileItCatchesUp(t *testing.T) {
 		synctest.Wait()
 		request := &chain.FreezeRequest{Set: c.rules.Network}
 		request.Sign(administrator, c.rules.Network)
-		if _, err := p.replica.Freeze(t.Context(), request); err == nil || !strings.Contains(err.Error(), "catch up") {
+		ctx := auditlog.WithNotes(t.Context())
+		_, err := p.replica.Freeze(ctx, request)
+		if err == nil || !strings.Contains(err.Error(), "catch up") {
 			t.Fatalf("the error is %v", err)
+		}
+		if got := auditlog.OutcomeOf(ctx, err); got != auditlog.Done {
+			t.Errorf("the orderer is frozen, and the outcome is %s", got)
+		}
+		_, err = p.replica.Freeze(ctx, &chain.FreezeRequest{Set: c.rules.Network})
+		if got := auditlog.OutcomeOf(ctx, err); got != auditlog.Failed {
+			t.Errorf("the outcome of a request without signatures is %s", got)
 		}
 		c.setLoss(nil)
 		c.waitFor(time.Minute, "the orderer has caught up", func() bool { return p.replica.Status().Sealed == 4 })

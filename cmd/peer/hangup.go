@@ -15,6 +15,7 @@ import (
 	"grapevine/cmd/peer/internal/systemd"
 	"grapevine/dissemination"
 	"grapevine/internal/client/apicall"
+	"grapevine/internal/text/auditlog"
 	"grapevine/ledger"
 	"grapevine/node"
 )
@@ -142,7 +143,7 @@ func (r *startedNode) reloadGossip(loaded *settings) error {
 // reload reads the settings again, applies the reloadable ones, and logs the names of those that need a restart.
 // If the node would not start with the new settings, it applies none.
 func (r *startedNode) reload() {
-	log := r.cfg.Logger
+	log := auditlog.Logger(r.cfg.Logger, auditlog.Change)
 	path := filepath.Join(r.cfg.Dir, configFile)
 	loaded, err := r.settings.reloaded(r.flags, path)
 	if err == nil {

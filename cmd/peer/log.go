@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -38,11 +39,21 @@ type runError struct{ error }
 
 func (e runError) Unwrap() error { return e.error }
 
+func isPeerStart(cmd *cobra.Command) bool { return cmd.Name() == "start" && cmd.Parent() == cmd.Root() }
+
+// exitDespiteHungLog makes a failed peer exit even if standard error never takes its error, so that a supervisor restarts it. It does not
+// report the error.
+func exitDespiteHungLog(cmd *cobra.Command, err error) (isReported bool) {
+	if isPeerStart(cmd) {
+		time.AfterFunc(logStallTimeout, func() { os.Exit(cli.ExitCode(err)) })
+	}
+	return false
+}
+
 // logFailedStart logs the error of peer start if the log format is JSON, since programs that collect such logs can read nothing
 // else. It returns whether the error is in the log.
 func logFailedStart(cmd *cobra.Command, err error) bool {
-	isPeerStart := cmd.Name() == "start" && cmd.Parent() == cmd.Root()
-	if !isPeerStart || intendedLogFormat(cmd.Flags()) != "json" {
+	if !isPeerStart(cmd) || intendedLogFormat(cmd.Flags()) != "json" {
 		return false
 	}
 	if !errors.As(err, new(runError)) {

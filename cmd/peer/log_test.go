@@ -46,7 +46,7 @@ func TestLogGoesOnWithoutItsReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reader := &logReader{}
 		out := newLossyLog(reader, "text")
-		log := newLogger(out, "text", new(slog.LevelVar))
+		log := out.logger(new(slog.LevelVar))
 		says := func(want ...string) {
 			t.Helper()
 			synctest.Wait()
@@ -109,7 +109,7 @@ func TestSlowReaderDoesNotSetThePaceOfTheWriter(t *testing.T) {
 			begun := time.Now()
 			for range lines {
 				time.Sleep(interval)
-				fmt.Fprintln(out, "block accepted")
+				fmt.Fprintln(kindWriter{out: out}, "block accepted")
 			}
 			waited := time.Since(begun) - lines*interval
 
@@ -135,9 +135,9 @@ func TestSlowReaderGetsTheEndOfTheLogAfterAFailure(t *testing.T) {
 			var reader narrowReader
 			out := newLossyLog(&reader, "text")
 			for range lines {
-				fmt.Fprintln(out, strings.Repeat("x", 1000))
+				fmt.Fprintln(kindWriter{out: out}, strings.Repeat("x", 1000))
 			}
-			fmt.Fprintln(out, "stopped")
+			fmt.Fprintln(kindWriter{out: out}, "stopped")
 
 			begun := time.Now()
 			out.flush()
@@ -161,7 +161,7 @@ func TestSlowReaderGetsTheEndOfTheLogAfterAFailure(t *testing.T) {
 func logAndEnd(reader io.Writer, failure error) time.Duration {
 	defer log.SetFlags(log.Flags())
 	defer log.SetOutput(log.Writer())
-	logger, flush := defaultSettings().openLog(reader, new(slog.LevelVar))
+	logger, _, flush := defaultSettings().openLog(reader, new(slog.LevelVar))
 	for range 200 {
 		logger.Info(strings.Repeat("x", 1000))
 	}

@@ -16,7 +16,7 @@ import (
 	"grapevine/cmd/internal/cli"
 )
 
-func main() { cli.Main(sharingMemory(newRoot()), logFailedStart) }
+func main() { cli.Main(sharingMemory(newRoot()), exitDespiteHungLog, logFailedStart) }
 
 func newRoot() *cobra.Command {
 	return screeningKeys(cli.Root(&cobra.Command{

@@ -2,6 +2,7 @@
 //
 //   - actionlog: what commands have done to a testnet
 //   - amount: durations, times, sizes, rates and shares
+//   - auditlog: the lines of the audit log, and the outcomes of operations
 //   - errkind: kinds of errors, for exit codes
 //   - keytext, pemfile, textfile: keys, certificates and text files
 //   - logline: the log lines that other code parses

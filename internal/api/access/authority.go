@@ -14,6 +14,7 @@ import (
 
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/auditlog"
 	"grapevine/internal/text/pemfile"
 	"grapevine/internal/text/textfile"
 )
@@ -38,7 +39,7 @@ const securedText = "This node has had API tokens. While this file exists, it au
 // A node authenticates its clients if its settings say so, or if its directory has ever had a token file. So neither the revocation of the
 // last token nor the loss of the file opens the API.
 type Authority struct {
-	log      *slog.Logger
+	log      *slog.Logger // of the audit log
 	onChange func(*Policy)
 	policy   atomic.Pointer[Policy]
 	keyPair  *keyPair // nil: no TLS
@@ -46,8 +47,9 @@ type Authority struct {
 	turn                      chan struct{} // a semaphore that guards the following fields
 	tokens, cas               watchedFile
 	tokensRewrite, casRewrite rewrite
-	unmarked                  string // the path of homefile.Secured, until it exists
-	expectsTokens             bool   // a missing token file is a fault
+	named                     []Token // the tokens that are valid according to the log
+	unmarked                  string  // the path of homefile.Secured, until it exists
+	expectsTokens             bool    // a missing token file is a fault
 }
 
 // Open reads the files of a node with a directory, which may be "". Unreadable tokens and CAs are no error: see Policy.Err. It calls onChange
@@ -57,7 +59,7 @@ func Open(s Settings, dir string, log *slog.Logger, onChange func(*Policy)) (*Au
 		return nil, err
 	}
 	paths := s.In(dir)
-	a := &Authority{log: log, onChange: func(*Policy) {}, turn: make(chan struct{}, 1), tokens: watchedFile{path: paths.TokenFile, tracksInode: true}, cas: watchedFile{path: paths.ClientCAFile}}
+	a := &Authority{log: auditlog.Logger(log, auditlog.Change), onChange: func(*Policy) {}, turn: make(chan struct{}, 1), tokens: watchedFile{path: paths.TokenFile, tracksInode: true}, cas: watchedFile{path: paths.ClientCAFile}}
 	var err error
 	if a.keyPair, err = openKeyPair(paths, log); err != nil {
 		return nil, err
@@ -152,6 +154,9 @@ func (a *Authority) refresh(announce bool) *Policy {
 		}
 		return a.Last()
 	}
+	if tokensChanged && p.tokensErr == nil {
+		a.nameTokens(&p, isFirst)
+	}
 	if tokensChanged && !p.tokensChanging {
 		a.logTokens(&p)
 	}
@@ -177,6 +182,43 @@ func (a *Authority) loadTokens(p *Policy) bool {
 		p.tokens, p.tokensErr = parseTokens(a.tokens.path, a.tokens.content)
 	}
 	return true
+}
+
+// nameTokens logs each token that has come or gone, or at the start each one that is there. A new token is valid at once, while a missing one
+// counts as revoked only when its file has stopped changing.
+func (a *Authority) nameTokens(p *Policy, isFirst bool) {
+	if !p.tokensChanging {
+		removed := missingIn(p.tokens, a.named)
+		for _, t := range removed {
+			a.log.Info("api token removed", "name", t.Name, "scope", t.Scope.String())
+		}
+		a.named = missingIn(removed, a.named)
+	}
+
+	message := "api token added"
+	if isFirst {
+		message = "api token found"
+	}
+	for _, t := range missingIn(a.named, p.tokens) {
+		a.log.Info(message, "name", t.Name, "scope", t.Scope.String())
+		a.named = append(a.named, t)
+	}
+}
+
+// missingIn returns those candidates that a list does not have with the same name, scope and secret.
+func missingIn(list, candidates []Token) (missing []Token) {
+	essence := func(t Token) Token { return Token{Name: t.Name, Scope: t.Scope, hash: t.hash} }
+	listed := map[Token]bool{}
+	for _, t := range list {
+		listed[essence(t)] = true
+	}
+
+	for _, t := range candidates {
+		if !listed[essence(t)] {
+			missing = append(missing, t)
+		}
+	}
+	return missing
 }
 
 func (a *Authority) logTokens(p *Policy) {

@@ -8,10 +8,13 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // withTokens returns the authority of a new token file, and the secrets of the tokens with some names.
@@ -99,6 +102,43 @@ func TestRevocationCountsInAFileWithTheSameSizeAndTime(t *testing.T) {
 		time.Sleep(PollInterval)
 		if c, err := a.Refresh().Identify(time.Now(), secrets[0], nil); err == nil {
 			t.Errorf("the replaced token is still %v", c)
+		}
+	})
+}
+
+func TestLogNamesEachTokenThatComesOrGoes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, path, _ := withTokens(t, "old")
+		var log testkit.Buffer
+		a := testkit.Must(Open(Settings{TokenFile: path}, "", slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})), func(*Policy) {}))
+		create := func(name string, scope Scope) {
+			_, _, err := CreateToken(path, name, scope)
+			must(t, err)
+			a.Refresh()
+		}
+		rewrite := func(content []byte) {
+			must(t, os.WriteFile(path, content, 0o600))
+			a.Refresh()
+		}
+
+		must(t, RevokeToken(path, "old"))
+		create("old", Read) // with another secret
+		before := testkit.Must(os.ReadFile(path))
+		rewrite([]byte(tokenFileHeader + "\n")) // as an editor does
+		rewrite(before)
+		create("brief", Operate) // it is valid while the file is still changing
+		rewrite(before)
+		time.Sleep(RewriteTime)
+		a.Refresh()
+
+		got := strings.Join(regexp.MustCompile(`\w+" name=.*`).FindAllString(log.String(), -1), "\n")
+		want := `found" name=old scope=read
+removed" name=old scope=read
+added" name=old scope=read
+added" name=brief scope=operate
+removed" name=brief scope=operate`
+		if got != want {
+			t.Errorf("the log has\n%s\nwant\n%s", got, want)
 		}
 	})
 }

@@ -30,7 +30,7 @@ var guards = []struct {
 	{"connectrpc.com/connect", "internal/client/apicall internal/test/clientsuite internal/client/failover internal/admin/change internal/admin/recovery api api/apipb/apipbconnect cmd/internal/cli cmd/peer cmd/lab/internal/latency", "RPC is the API's business, and the exit codes'"},
 	{"connectrpc.com/grpcreflect", "api", "RPC is the API's business"},
 	{"github.com/prometheus/procfs", "internal/admin/check internal/api/turns", "only a diagnosis looks at another process, and the turns at the threads of their own"},
-	{"github.com/prometheus", "api internal/app/abci internal/test/generators/malicious node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},
+	{"github.com/prometheus", "api cmd/peer internal/app/abci internal/test/generators/malicious node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},
 	{"github.com/spf13", "cmd/internal/cli cmd/internal/cli/clitest cmd/lab cmd/peer", "flags exist in the command line alone"},
 	{"github.com/coreos/go-systemd", "cmd/peer/internal/systemd", "a program has a service manager; a node that is embedded has its program's"},
 	{"github.com/BurntSushi", "cmd/peer internal/lab/cometbft testnet/scenario", "config files exist in the command line alone; a scenario and the settings of CometBFT are files too"},

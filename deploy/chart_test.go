@@ -138,6 +138,15 @@ func TestChartPassesValuesOn(t *testing.T) {
 	}
 }
 
+func TestChartLeavesKeepToTheFileUnlessItIsSet(t *testing.T) {
+	prepared(t)
+	for values, isSet := range map[string]bool{"replicas=4": false, "settings.keep=all": true} {
+		if objects, err := render("--set", values); err != nil || strings.Contains(objects, "GRAPEVINE_KEEP") != isSet {
+			t.Errorf("with %s, want the variable: %v; %v", values, isSet, err)
+		}
+	}
+}
+
 // Each of the API's Secrets is mounted where its setting points, and only if it is named.
 func TestChartMountsTheAPISecrets(t *testing.T) {
 	prepared(t)

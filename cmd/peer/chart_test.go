@@ -35,3 +35,12 @@ func TestChartHasTheSettings(t *testing.T) {
 		t.Errorf("Chart.yaml lacks %s", want)
 	}
 }
+
+// A variable would override the file, in which docs/pruning.md sets keep.
+func TestDeploymentsHaveNoDefaultForKeep(t *testing.T) {
+	for path, text := range map[string]string{"helm/grapevine/values.yaml": "keep:", "compose/compose.yaml": ":-all"} {
+		if strings.Contains(clitest.Read(t, "../../deploy", path), text) {
+			t.Errorf("%s has %q", path, text)
+		}
+	}
+}

@@ -149,7 +149,7 @@ func (r *startedNode) reload() {
 	if err == nil {
 		cfg := loaded.nodeConfig()
 		cfg.Key, cfg.Genesis, cfg.Dir = r.cfg.Key, r.cfg.Genesis, r.cfg.Dir
-		err = checkSettings(r.cfg.Dir, cfg)
+		err = loaded.review(cfg, r.settings, log)
 	}
 	if err != nil {
 		log.Warn("settings not reloaded, the earlier ones remain in force", "err", err)

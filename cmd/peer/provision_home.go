@@ -46,8 +46,8 @@ starts with a copy of another peer's disk. A home whose creation was interrupted
 
 --host is the DNS name of each peer, with {index} for its number. The command writes the
 home's config.toml each time: the peer listens on IPv4 and IPv6, advertises its name, and its
-bootstrap peers are the first four. Only snapshot_interval is kept, which is 6h in a new
-home. Give peer start all other settings as environment variables or flags.
+bootstrap peers are the first four. Only keep and snapshot_interval, which is 6h in a new
+home, remain. Give peer start all other settings as environment variables or flags.
 
 An empty volume may replace a lost one. So an orderer begins a chain only after all orderers,
 and the first four peers, have reported that they have none. --chain changes that.`
@@ -121,7 +121,7 @@ func provisionHome(dir string, index int, home, host, chain string) (res provisi
 		return res, err
 	}
 	given := slices.DeleteFunc(s.table(), func(row setting) bool { return !slices.Contains([]string{"listen", "advertise", "bootstrap"}, row.key) })
-	given = append(given, provisionedSnapshots(target)...)
+	given = append(given, lastingSettings(target)...)
 	if !isComplete {
 		var app appDefinition
 		if err := app.load(g, filepath.Join(dir, genesisFile)); err != nil {
@@ -143,13 +143,13 @@ func provisionHome(dir string, index int, home, host, chain string) (res provisi
 	return res, outdir.ChownToParent(path)
 }
 
-// provisionedSnapshots returns the setting snapshot_interval of a new home, or the one that an existing home has, if any.
-func provisionedSnapshots(home newhome.Dir) []setting {
+// lastingSettings returns the setting snapshot_interval of a new home, or the snapshot_interval and keep that an existing home has, if any.
+func lastingSettings(home newhome.Dir) []setting {
 	if !home.HasConfig {
 		return []setting{snapshotSetting(newSnapshotInterval)}
 	}
 	stored, _ := defaultSettings().loadFile(filepath.Join(home.Path, configFile)) // a damaged file is replaced
-	return slices.DeleteFunc(stored, func(row setting) bool { return row.key != snapshotIntervalKey })
+	return slices.DeleteFunc(stored, func(row setting) bool { return row.key != snapshotIntervalKey && row.key != "keep" })
 }
 
 // writeFounders lists the peers without whose answer an orderer begins no chain: the orderers, and the bootstrap peers.

@@ -74,11 +74,12 @@ func TestProvisionedHomeIsOfOnePeer(t *testing.T) {
 	if made := outputOf[provisionedHome](t, args("1", "old-{index}")...); !made.Created || made.PeerID != network.PeerIDs[1] {
 		t.Fatalf("the new home is %+v", made)
 	}
+	clitest.Write(t, `keep = "30d"`, home, configFile)
 	if again := outputOf[provisionedHome](t, args("1", "p-{index}.test")...); again.Created {
 		t.Error("the home is created again")
 	}
 	config := clitest.Read(t, home, configFile)
-	for _, want := range []string{`advertise = ["/dns/p-1.test/udp/9701/quic-v1"`, "/dns/p-3.test/udp/9701/quic-v1/p2p/" + network.PeerIDs[3]} {
+	for _, want := range []string{`keep = "30d"`, `advertise = ["/dns/p-1.test/udp/9701/quic-v1"`, "/dns/p-3.test/udp/9701/quic-v1/p2p/" + network.PeerIDs[3]} {
 		if !strings.Contains(config, want) {
 			t.Errorf("the settings lack %s:\n%s", want, config)
 		}

@@ -62,6 +62,8 @@ type settings struct {
 	Ignored []removedSetting
 	// Ambiguous has warnings about values in the file or the environment. Package cli warns of those in flags.
 	Ambiguous []string
+	// Overridden has the keys whose flag or variable differs from the file, or else from the default.
+	Overridden map[string]override
 }
 
 // defaultAPI is the default address of a node's API, for the node and for the commands that connect to it.
@@ -177,6 +179,7 @@ func (s *settings) load(flags *pflag.FlagSet, path string) error {
 	s.recordRemoved(file)
 	for _, row := range s.table() {
 		if f := flags.Lookup(row.flag()); f != nil && f.Changed {
+			s.noteOverride(row, "--"+row.flag(), file)
 			continue
 		}
 		if text, ok := os.LookupEnv(row.env()); ok {
@@ -184,6 +187,7 @@ func (s *settings) load(flags *pflag.FlagSet, path string) error {
 				return cli.Usage(fmt.Errorf("environment variable %s is %q: %w", row.env(), text, err))
 			}
 			s.noteAmbiguous(row, row.env(), text)
+			s.noteOverride(row, row.env(), file)
 			continue
 		}
 		if value, ok := file[row.key]; ok {

@@ -18,10 +18,11 @@ x-peer: &peer
   <<: *container
   restart: unless-stopped
   environment: # any setting of docs/reference.md
-    GRAPEVINE_API: 0.0.0.0:9700
-    GRAPEVINE_API_PUBLIC: "true"
-    GRAPEVINE_API_HOSTS: peer-0,peer-1,peer-2,peer-3
-    GRAPEVINE_KEEP: ${GRAPEVINE_KEEP:-all}
+    - GRAPEVINE_API=0.0.0.0:9700
+    - GRAPEVINE_API_PUBLIC=true
+    - GRAPEVINE_API_HOSTS=peer-0,peer-1,peer-2,peer-3
+    # Only if it has a value, since it overrides config.toml. Compose leaves out a name without a value, such as NO_VARIABLE.
+    - ${GRAPEVINE_KEEP:+GRAPEVINE_KEEP=}${GRAPEVINE_KEEP:-NO_VARIABLE}
   healthcheck:
     test: [CMD, peer, health, --ready]
     interval: 5s

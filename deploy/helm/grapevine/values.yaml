@@ -24,7 +24,6 @@ network:
 
 # The peer's settings, by their names in config.toml: see peer help settings.
 settings:
-  keep: all
   log_format: json
 
 # The names of Secrets that secure the API. Without tokens or client certificates, whoever reaches it can read and submit.

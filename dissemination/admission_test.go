@@ -22,7 +22,7 @@ func TestSubmissionsAreAdmittedInOrder(t *testing.T) {
 		var order []string
 		submit := func(ctx context.Context, name string, bytes int) {
 			go func() {
-				if err := d.driver.AwaitAdmission(ctx, bytes); err != nil {
+				if err := d.driver.admission.await(ctx, bytes); err != nil {
 					name += " not"
 				}
 				order = append(order, name) // no data race: one at a time, as settle waits
@@ -68,7 +68,7 @@ func TestSubmissionsWaitLessDuringOverload(t *testing.T) {
 		submit := func() {
 			go func() {
 				begun := time.Now()
-				if err := d.driver.AwaitAdmission(d.t.Context(), all); errors.Is(err, ErrBusy) {
+				if err := d.driver.admission.await(d.t.Context(), all); errors.Is(err, ErrBusy) {
 					refused <- time.Since(begun)
 				}
 			}()
@@ -164,7 +164,7 @@ func TestFirstRequestsOfALargeIdleNetworkAreAdmitted(t *testing.T) {
 			a.with(func(time.Time) { a.throttle.Share(1000) })
 			for i := range requests {
 				begun := time.Now()
-				if err := d.driver.AwaitAdmission(d.t.Context(), bytes); err != nil || time.Since(begun) > 0 {
+				if err := d.driver.admission.await(d.t.Context(), bytes); err != nil || time.Since(begun) > 0 {
 					t.Errorf("request %d of %d bytes, after %v: %v", i+1, bytes, time.Since(begun), err)
 				}
 			}

@@ -12,7 +12,7 @@ import (
 
 // admitBytes admits bytes of transactions that are committed at once.
 func (d *harness) admitBytes(bytes int) error {
-	err := d.driver.AwaitAdmission(d.t.Context(), bytes)
+	err := d.driver.admission.await(d.t.Context(), bytes)
 	if err == nil {
 		d.driver.admission.release(bytes)
 	}
@@ -25,7 +25,7 @@ func TestCongestionLowersIntakeRate(t *testing.T) {
 		const all = 1 << 20 // admitted at first
 		admissionTime := func(bytes int) time.Duration {
 			begun := time.Now()
-			if err := d.driver.AwaitAdmission(d.t.Context(), bytes); err != nil {
+			if err := d.driver.admission.await(d.t.Context(), bytes); err != nil {
 				t.Error(err)
 			}
 			return time.Since(begun)
@@ -46,11 +46,11 @@ func TestCongestionLowersIntakeRate(t *testing.T) {
 			t.Errorf("a further submission waited %v, want %v, until the first is released", took, later)
 		}
 		for range 8 {
-			go d.driver.AwaitAdmission(d.t.Context(), all/2)
+			go d.driver.admission.await(d.t.Context(), all/2)
 		}
 		d.settle()
 		begun := time.Now()
-		if err := d.driver.AwaitAdmission(d.t.Context(), all/2); !errors.Is(err, ErrBusy) || time.Since(begun) > 0 {
+		if err := d.driver.admission.await(d.t.Context(), all/2); !errors.Is(err, ErrBusy) || time.Since(begun) > 0 {
 			t.Errorf("a submission that would wait too long returned after %v: %v, want ErrBusy at once", time.Since(begun), err)
 		}
 	})

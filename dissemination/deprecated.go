@@ -21,16 +21,22 @@ func (c Config) withDeprecated() Config {
 	return c
 }
 
-// AwaitTurn waits until transactions of the given size may enter the network, or returns ErrBusy. The caller then adds them to the pool.
+// AwaitAdmission waits until transactions of the given size may enter the network, or returns ErrBusy. The caller then adds them to the pool.
+// It reserves nothing for them meanwhile.
 //
 // Deprecated: use Intake.Submit.
-func (d *Driver) AwaitTurn(ctx context.Context, bytes int) error {
-	err := d.AwaitAdmission(ctx, bytes)
+func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) error {
+	err := d.admission.await(ctx, bytes)
 	if err == nil {
 		d.admission.release(bytes)
 	}
 	return err
 }
+
+// AwaitTurn is the former name of AwaitAdmission.
+//
+// Deprecated: use Intake.Submit.
+func (d *Driver) AwaitTurn(ctx context.Context, bytes int) error { return d.AwaitAdmission(ctx, bytes) }
 
 // Signed is the former name of HighestSigned.
 //

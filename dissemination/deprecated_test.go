@@ -25,11 +25,11 @@ func TestCallbacksOfAnEarlierRelease(t *testing.T) {
 	})
 }
 
-// A caller of AwaitTurn has nothing to release, so its bytes must not fill the window for ever.
-func TestAwaitTurnHoldsNothing(t *testing.T) {
+// A caller of AwaitAdmission or AwaitTurn has nothing to release, so its bytes must not fill the window for ever.
+func TestAwaitingHoldsNothing(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		for i := range 200 {
-			if err := d.driver.AwaitTurn(d.t.Context(), 60_000); err != nil {
+			if err := errors.Join(d.driver.AwaitAdmission(d.t.Context(), 60_000), d.driver.AwaitTurn(d.t.Context(), 60_000)); err != nil {
 				d.t.Fatalf("call %d: %v", i, err)
 			}
 		}

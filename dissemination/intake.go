@@ -68,7 +68,7 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	if isExempt {
 		in.Driver.admission.admitAtOnce(bytes)
 	} else {
-		err := in.Driver.AwaitAdmission(ctx, bytes)
+		err := in.Driver.admission.await(ctx, bytes)
 		if errors.Is(err, ErrBusy) {
 			s.refuseAll(err)
 			return s.verdicts, nil

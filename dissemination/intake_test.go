@@ -66,7 +66,7 @@ func TestIntakeRefusesWhenBusy(t *testing.T) {
 		// The second transaction is signed for another network, so that verifying its signature would fail.
 		txs := append(d.txs(1), sig.NewKey([32]byte{2}).SignTx(block.ID{9}, block.TxFields{Expiry: 5, Payload: make([]byte, 60_000)}))
 		for range 200 { // more than is admitted at once and within txpace.MaxAdmissionWait
-			go d.driver.AwaitAdmission(d.t.Context(), sizeOf(txs))
+			go d.driver.admission.await(d.t.Context(), sizeOf(txs))
 		}
 		d.settle()
 		verdicts, err := in.Submit(d.t.Context(), txs)
@@ -86,7 +86,7 @@ func TestIntakeAcceptsAChangeWhenBusy(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
 		for range 200 { // more than is admitted at once and within txpace.MaxAdmissionWait
-			go d.driver.AwaitAdmission(d.t.Context(), 60_000)
+			go d.driver.admission.await(d.t.Context(), 60_000)
 		}
 		d.settle()
 		step := chain.Step{Action: chain.SetMaxBlockTxs, Value: 100}

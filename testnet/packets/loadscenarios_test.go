@@ -2,16 +2,16 @@ package packets
 
 import (
 	"context"
+	"os"
 	"testing"
 
 	"grapevine/internal/test/seeds"
-	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
 
 func TestSoakLoadScenariosKeepTheirChecks(t *testing.T) {
-	if !testkit.IsCampaign() {
+	if os.Getenv("GRAPEVINE_LOADS") == "" {
 		t.Skip("a campaign: run scripts/soak.sh --loads")
 	}
 	for _, s := range seeds.Files(t, "../bench/load", scenario.Packets) {

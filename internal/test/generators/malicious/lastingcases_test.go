@@ -91,17 +91,23 @@ func (s strategy) forgesVotes() bool { return s.Do == vote || s.Do == lead || s.
 // floods reports whether a strategy adds a load of valid transactions that matters. A single large one fills a slow link for as long.
 func (s strategy) floods() bool { return s.Do == push && (s.Txs > 1 || s.Bytes >= largePayload) }
 
-// saturatesLeader reports whether the member floods only the leader of a full mesh, and so fast that a copy for each peer
-// fills the leader's uplink.
+// saturatesLeader reports whether the member floods only the leader of a full mesh, directly or through one other peer, and so fast
+// that a copy for each peer fills the leader's uplink. Half of that suffices if the member also requests blocks.
 func (s setup) saturatesLeader(strategies []strategy) bool {
 	bytesPerSecond := 0
 	for _, x := range strategies {
-		if x.floods() && slices.Equal(x.Peers, []int{s.Lasting.leader()}) {
+		if x.floods() && len(x.Peers) == 1 {
 			bytesPerSecond += x.Txs * (x.Bytes + block.TxOverhead) * 1000 / x.Every
 		}
 	}
+
+	uplink := s.Lasting.Mbits * 1e6
+	if slices.ContainsFunc(strategies, func(x strategy) bool { return x.Do == readBlocks }) {
+		uplink /= 2
+	}
+
 	isFullMesh := s.Neighbours == 0
-	return isFullMesh && 8*bytesPerSecond*(len(s.Keep)-1) >= s.Lasting.Mbits*1e6
+	return isFullMesh && 8*bytesPerSecond*(len(s.Keep)-1) >= uplink
 }
 
 // relayTime returns how long a relay needs for the three shares of a faulty leader's block that it may be asked to forward.

@@ -17,6 +17,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --start DIR
        scripts/soak.sh --orderers
        scripts/soak.sh --keys
+       scripts/soak.sh --older
        scripts/soak.sh --schedules [N]
        scripts/soak.sh --model
        scripts/soak.sh --byzantine [N] [--ordering raft] [--kinds KIND,…]
@@ -72,6 +73,8 @@ Usage: scripts/soak.sh --long
                 hang, end, lose the key or are slow, and members flood the leader with requests for
                 signatures. One such orderer works beside the last release, and one has a key
                 that is made in the HSM. It needs SoftHSM, OpenSC, and OpenSSH 10.1 or later
+  --older       instead of a testnet: peers of release 0.5.0, which has no snapshots, work beside
+                today's, and each opens the other's homes and backups
   --schedules N instead of a testnet: N new random schedules (default 100000, some twenty
                 minutes) of the core of Byzantine ordering with 4, 5 and 7 orderers
   --model       instead of a testnet: Spin searches a model of Byzantine ordering with four
@@ -223,7 +226,7 @@ simulate() {
 loads() {
 	(($# < 2)) || die "--loads wants nothing after the pattern, not $2"
 	local code=0
-	export GOGC=${GOGC:-400}
+	export GRAPEVINE_LOADS=1 GOGC=${GOGC:-400}
 	go test -count=1 -v -run "${1-^Test(Large|Soak)}" -timeout 0 ./testnet/events || code=$?
 	go test -count=1 -v -cpu 1 -run "${1-^TestSoakLoadScenarios}" -timeout 0 ./testnet/packets || code=$?
 	exit "$code"
@@ -259,6 +262,20 @@ figures() {
 	GRAPEVINE_FIGURES=1 GOGC=${GOGC:-400} exec go test -vet=off -count="$runs" -v -cpu 1 -run "$tests" -timeout 0 "${packages[@]}"
 }
 
+# build_release builds the peer of a revision in the directory $earlier, which lasts until the script exits.
+build_release() {
+	earlier=$(mktemp -d)
+	trap 'rm -rf -- "$earlier"' EXIT
+	git archive "$1" | tar -C "$earlier" -xf -
+	go build -C "$earlier" -buildvcs=false -o peer ./cmd/peer
+}
+
+older() {
+	build_release e2f535d
+	go test -count=1 -v -run '^TestSoakOlder' -timeout 30m ./cmd/internal/statetest -older "$earlier/peer"
+	exit
+}
+
 # keys runs the tests of agents with SoftHSM. The name of the last record in testdata/released ends with that release's revision.
 keys() {
 	local library=${SOFTHSM_LIBRARY:-/usr/lib/softhsm/libsofthsm2.so} records release
@@ -268,10 +285,7 @@ keys() {
 
 	records=$(printf '%s\n' testdata/released/*-*/ | sort -V)
 	release=$(basename "${records##*$'\n'}" | cut -d- -f2)
-	earlier=$(mktemp -d)
-	trap 'rm -rf -- "$earlier"' EXIT
-	git archive "$release" | tar -C "$earlier" -xf -
-	go build -C "$earlier" -buildvcs=false -o peer ./cmd/peer
+	build_release "$release"
 
 	GRAPEVINE_SOAK=1 GRAPEVINE_FIGURES=1 go test -count=1 -v -run 'InAgents|SlowSigners|WithAnAgent|WithoutASecret|ThroughItsAgent' -timeout 30m ./cmd/peer \
 		-softhsm "$library" -earlier-peer "$earlier/peer"
@@ -453,6 +467,7 @@ while (($#)); do
 	--figures) figures "${@:2}" ;;
 	--orderers) alone "$@" && orderers ;;
 	--keys) alone "$@" && keys ;;
+	--older) alone "$@" && older ;;
 	--schedules)
 		(($# <= 2)) && [[ ${2-1} =~ ^[1-9][0-9]*$ ]] || die "--schedules wants a number, and nothing after it"
 		GOGC=800 exec go test -count=1 -v -run '^TestRandomSchedules$' -timeout 0 ./internal/ordering/bft -schedules "${2-100000}" -first-seed "$(date +%s)000"

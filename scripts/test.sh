@@ -19,21 +19,21 @@ Without arguments it runs the quick steps, which need only Go and take a few min
   modules    go.mod and go.sum are tidy
   vet        go vet
   lint       staticcheck; no switch over messages or effects forgets one
-  scripting  the linters and type checkers of Python and JavaScript, and ShellCheck
+  scripting  the linters and type checkers of Python and JavaScript, ShellCheck and actionlint
   race       the slow tests; where a package is concurrent, all ordinary ones with the race detector
   large      the tests named TestLarge…, without it
   soak       the tests named TestSoak…, except the campaigns of scripts/soak.sh
   clients    the clients of all three languages against real peers, through faulty links
   fuzz       every fuzz target, for FUZZTIME (default 10000x: so many inputs)
   browser    the page that nodes serve, in Chromium, of a testnet under load
-  chart      the Helm chart renders what its values ask for
+  chart      the Helm chart renders what its values ask for, and the alerts fire in time
   package    this platform's archive, unpacked outside the checkout, commits a transaction
 
 Those need Git, a C compiler, Python with cryptography, Node, npm, micromamba, OpenSSL, OpenSSH,
-curl, jq, strace, HAProxy, ShellCheck and Chromium, and a few tests need root. A step that cannot run is skipped,
-and named at the end. If CI is set, that is a failure. A test that skips itself is only counted.
- On Debian, .ci/run installs the packages. On macOS,
-the steps browser and package need GNU's tar and coreutils.
+curl, jq, strace, HAProxy, promtool, ShellCheck and Chromium, and a few tests need root. A step or
+test that cannot run is skipped, and named at the end. If CI is set, that is a failure, unless
+scripts/suite/elsewhere.txt names the job that runs the test. On Debian, .ci/run installs the packages.
+On macOS, the steps browser and package need GNU's tar and coreutils.
 
 --changed runs what your changes affect: all tests of the edited packages, the quick tests of
 the packages that use them, and the steps that check such files. It takes the uncommitted
@@ -115,22 +115,6 @@ mkdir -m 1777 "$TMPDIR" && chmod a+x "$work" || exit
 # Records that a part of the tests does not run, and why.
 skip() { printf 'skipped %s\n' "$1" | tee -a "$work/skipped"; }
 
-# Records which programs and privileges are missing, since the tests that need them skip themselves in silence.
-note_missing() {
-	local program
-	for program in curl haproxy jq node openssl ssh-agent strace; do
-		command -v "$program" >/dev/null || skip "the tests that need $program"
-	done
-
-	# The tests take the first Python that has the package.
-	python3 -c 'import cryptography' 2>/dev/null ||
-		/usr/bin/python3 -c 'import cryptography' 2>/dev/null ||
-		skip 'the tests that need Python with the package cryptography'
-
-	unshare --mount true 2>/dev/null || skip 'the tests that need root, and mount file systems in namespaces of their own'
-	{ [[ -c /dev/net/tun ]] && unshare --net ip link; } >/dev/null 2>&1 || skip 'the tests that need root, /dev/net/tun and the program ip'
-}
-
 # Succeeds if one of the given steps is to run.
 runs() {
 	local step
@@ -153,7 +137,6 @@ if runs race && ! can_detect_races; then
 	skip 'the race detector: it needs a C compiler, and CGO_ENABLED must not be 0'
 	flags+=(-race=false)
 fi
-if runs race large soak clients; then note_missing; fi
 
 red=0
 if runs short race large soak clients browser; then build_programs || red=1; fi

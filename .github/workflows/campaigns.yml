@@ -1,6 +1,12 @@
-# The campaigns of scripts/soak.sh that need no special machine. Left out are --deploy and
-# --companies (namespaces), --byzantine's hung disk (loop devices), --members (8 GB and hours),
-# --start and --watch (measurements that need a quiet machine), and TestSoakKeep (13 GiB of disk).
+# The campaigns of scripts/soak.sh. These are left out:
+#   --companies  needs grpcurl and Prometheus, and network namespaces of the host
+#   --deploy     starts a Docker engine and a Kubernetes cluster of its own
+#   --members    takes 8 GB, and hours
+#   --shaped     measures times, and so needs a quiet machine
+#   --start      measures times, and drops the host's page cache
+#   --state      measures times, with gigabytes of state
+#   --watch      measures times, and so needs a quiet machine
+# So is the hung disk of --byzantine, which freezes a file system of the host.
 name: campaigns
 
 on:
@@ -16,8 +22,8 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: golang:1.26-bookworm
-      # Testnets leave orphans to be reaped. With --faults, strace attaches to peers, whose homes are in /dev/shm.
-      options: --init --shm-size=1g --cap-add=SYS_PTRACE
+      # Testnets leave orphans to be reaped, some tests mount file systems, and strace attaches to peers whose homes are in /dev/shm.
+      options: --init --shm-size=1g --privileged
     timeout-minutes: 240
     strategy:
       fail-fast: false
@@ -28,6 +34,7 @@ jobs:
           - --backups
           - --byzantine 100 --kinds 'killed,paused,restored,run twice,censor,full censor,planned stop'
           - --cosmos
+          - --endurance 2h
           - --faults 3h
           - --figures 10 '^TestSoak'
           - --figures 10 '^Test([^S]|S[^o]|So[^a])' # all other tests
@@ -42,6 +49,7 @@ jobs:
           - --malicious 30m
           - --manual
           - --model
+          - --older
           - --orderers
           - --scenarios
           - --schedules
@@ -56,19 +64,14 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # --upgrade builds an earlier revision
-      - run: git config --global --add safe.directory "$PWD"
-      - uses: actions/setup-node@v4
+      - uses: ./.github/actions/prepare
         with:
-          node-version: 20
+          cache: campaigns
       - run: .ci/install
       - if: matrix.arguments == '--model'
         run: apt-get update -q && apt-get install -qy --no-install-recommends spin
       - if: matrix.arguments == '--keys'
         run: apt-get update -q && apt-get install -qy --no-install-recommends softhsm2 opensc
-      - if: matrix.arguments == '--keys'
-        uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
       - if: matrix.arguments == '--keys'
         run: micromamba create -y -p /opt/openssh -c conda-forge 'openssh>=10.1' && echo /opt/openssh/bin >>"$GITHUB_PATH"
       - run: scripts/soak.sh ${{ matrix.arguments }}
@@ -82,6 +85,20 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # it builds the last release
-      - run: git config --global --add safe.directory "$PWD"
+      - uses: ./.github/actions/prepare
+        with:
+          cache: bench
       # The name of the last record in testdata/released ends with that release's revision.
       - run: scripts/bench.sh --against "$(basename "$(printf '%s\n' testdata/released/*-*/ | sort -V | tail -n 1)" | cut -d- -f2)" --seeds 3
+
+  tables:
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/prepare
+        with:
+          cache: bench
+      - run: scripts/bench.sh --quick

@@ -16,15 +16,23 @@ jobs:
       # Testnets leave orphans to be reaped, Chromium needs more than Docker's 64 MB, and some tests mount file systems.
       options: --init --shm-size=1g --privileged
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: # of scripts/test.sh
+          - format vet lint
+          - generated modules scripting chart
+          - short demo
+          - race
+          - large
+          - soak
+          - clients browser
+          - fuzz package
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      - run: git config --global --add safe.directory "$PWD"
-      - uses: actions/setup-node@v4
+      - uses: ./.github/actions/prepare
         with:
-          node-version: 20
-      - uses: mamba-org/setup-micromamba@v2 # installs the Python linters for the step scripting, and Helm
-        with:
-          init-shell: none
-      - run: .ci/run
+          cache: ${{ matrix.steps }}
+      - run: .ci/run ${{ matrix.steps }}

@@ -14,9 +14,7 @@ import (
 var kvstore = clitest.Program{Name: "kvstore", Package: "../../examples/kvstore"}
 
 func TestTestnetWithAnApplication(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it starts a network of processes")
-	}
+	testkit.Slow(t)
 	t.Parallel()
 	n := newTestnet(t, 1, "--app", cli.ShellQuoted(kvstore.Path(t))+" {address}")
 	at := func(args ...string) clitest.Result { return peer(t, append(args, "--peer", "0", "--dir", n.dir)...) }

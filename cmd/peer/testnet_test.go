@@ -338,8 +338,14 @@ func TestUpThatFails(t *testing.T) {
 	}
 }
 
-// TestUpInterrupted interrupts peer testnet up.
 func TestUpInterrupted(t *testing.T) {
+	for !interruptUp(t) {
+		t.Log("it was ready before it was interrupted")
+	}
+}
+
+// interruptUp interrupts peer testnet up, and checks the result. It returns false if the signal has come too late.
+func interruptUp(t *testing.T) bool {
 	dir := filepath.Join(t.TempDir(), "net")
 	t.Cleanup(func() { local.Down(dir, 0) })
 	up := program.Command(t, "testnet", "up", "-n", "6", "--dir", dir)
@@ -360,12 +366,14 @@ func TestUpInterrupted(t *testing.T) {
 	up.Process.Signal(syscall.SIGTERM)
 	up.Wait()
 	if code := up.ProcessState.ExitCode(); code == cli.ExitOK {
-		t.Skip("it was ready before it was interrupted")
+		local.Down(dir, 0)
+		return false
 	}
 	if said.String() != "peer testnet up: interrupted, all stopped\n" {
 		t.Errorf("it said\n%s", &said)
 	}
 	clitest.CheckExited(t, pids)
+	return true
 }
 
 func TestRemoveLeavesAKeyThatTheTestnetHasAdopted(t *testing.T) {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the linters on Python, JavaScript and shell scripts, and the type checkers on what is no test. It installs the pinned tools into the
+# Runs the linters on Python, JavaScript, shell scripts and workflows, and the type checkers on what is no test. It installs the pinned tools into the
 # user's cache, with micromamba and npm. ShellCheck must be on the PATH. Without one of these it skips that language, and exits with 77.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit
@@ -86,8 +86,14 @@ shell() {
 	return $failed
 }
 
+workflows() {
+	local dir
+	dir=$(tools from_conda actionlint=1.7.12) || return
+	"$dir/bin/actionlint"
+}
+
 result=0
-for language in python javascript shell; do
+for language in python javascript shell workflows; do
 	$language
 	case $? in
 	0) ;;

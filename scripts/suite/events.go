@@ -20,12 +20,13 @@ type event struct {
 type eventLog struct {
 	out      io.Writer
 	step     string
-	packages int // that go test has been given
+	packages []*goPackage // that go test has been given
 
 	partial  []byte  // a line without its end
 	held     []event // the output of the tests and packages that have not passed
 	finished int     // packages
 	tests    []testResult
+	skips    []skip
 }
 
 // Write implements io.Writer.
@@ -61,7 +62,26 @@ func (l *eventLog) handle(e event) {
 	}
 }
 
+// noteSkip records a skipped test. The last line of its log has the reason.
+func (l *eventLog) noteSkip(e event) {
+	s := skip{test: e.Test}
+	for _, p := range l.packages {
+		if p.importPath == e.Package {
+			s.owner = p.dir
+		}
+	}
+	for _, h := range l.held {
+		if logged := logLine.FindStringSubmatch(h.Output); logged != nil && h.Package == e.Package && h.Test == e.Test {
+			s.reason = logged[1]
+		}
+	}
+	l.skips = append(l.skips, s)
+}
+
 func (l *eventLog) endTest(e event) {
+	if verdict(e.Action) == skipped {
+		l.noteSkip(e)
+	}
 	if verdict(e.Action) != failed {
 		l.held = slices.DeleteFunc(l.held, func(h event) bool { return h.Package == e.Package && h.Test == e.Test })
 	}
@@ -84,5 +104,5 @@ func (l *eventLog) endPackage(e event) {
 	l.held = slices.DeleteFunc(l.held, func(h event) bool { return h.Package == e.Package })
 
 	l.finished++
-	fmt.Fprintf(l.out, "%s%-9s %-7v %6.1f s  %s (%d of %d)\n", &output, l.step, verdict(e.Action), e.Elapsed, e.Package, l.finished, l.packages)
+	fmt.Fprintf(l.out, "%s%-9s %-7v %6.1f s  %s (%d of %d)\n", &output, l.step, verdict(e.Action), e.Elapsed, e.Package, l.finished, len(l.packages))
 }

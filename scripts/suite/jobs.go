@@ -49,6 +49,7 @@ type result struct {
 	verdict verdict
 	output  bytes.Buffer // shown if the job has failed
 	tests   []testResult
+	skips   []skip
 
 	took      time.Duration
 	processor time.Duration // without processes that detach themselves, as a testnet's peers do
@@ -91,6 +92,7 @@ func script(step string) job {
 	return job{step, "steps.sh", func(ctx context.Context, r *result, _ io.Writer) {
 		cmd := r.command(ctx, "scripts/suite/steps.sh", step)
 		r.execute(cmd)
+		r.skips = skipsIn("step "+step, r.output.String())
 		if cmd.ProcessState.ExitCode() == exitSkipped {
 			r.verdict = skipped
 		}
@@ -108,11 +110,11 @@ func goTest(step, name string, packages []*goPackage, flags ...string) []job {
 	}
 
 	return []job{{step, name, func(ctx context.Context, r *result, progress io.Writer) {
-		events := &eventLog{out: progress, step: step, packages: len(packages)}
+		events := &eventLog{out: progress, step: step, packages: packages}
 		cmd := r.command(ctx, "go", args...)
 		cmd.Stdout = events
 		r.execute(cmd)
-		r.tests = events.tests
+		r.tests, r.skips = events.tests, events.skips
 	}}}
 }
 
@@ -158,6 +160,7 @@ func (b *testBinary) test(step, name string) job {
 		cmd.Dir = b.dir
 		r.execute(cmd)
 
+		r.skips = skipsIn(b.dir, r.output.String())
 		hasPassed := bytes.Contains(r.output.Bytes(), []byte("--- PASS: "+name+" "))
 		if r.verdict == passed && !hasPassed {
 			r.verdict = skipped

@@ -11,6 +11,7 @@
 //	jobs.go      how each kind of job runs; steps.sh has the steps that are scripts
 //	events.go    the output of go test
 //	queue.go     runs the jobs, and shows the progress
+//	skips.go     the tests that have skipped themselves; elsewhere.txt has those that may
 //	summary.go   the times and the failures
 package main
 
@@ -67,5 +68,8 @@ func run(ctx context.Context, p planner, steps []string, since string) (err erro
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}
-	return summarize(os.Stdout, results)
+
+	failures := summarize(os.Stdout, results)
+	unexcused := unexcusedSkips(results, parseExcuses(elsewhere))
+	return errors.Join(failures, reportSkips(os.Stdout, unexcused, os.Getenv("CI") != ""))
 }

@@ -34,6 +34,7 @@ var (
 // goPackage is a package of this module. Packages are named by their directories, from the module's root.
 type goPackage struct {
 	dir         string
+	importPath  string
 	imports     []string
 	testImports []string
 
@@ -91,6 +92,7 @@ func outputOf(ctx context.Context, program string, args ...string) ([]byte, erro
 func (l listed) read() (*goPackage, error) {
 	p := &goPackage{
 		dir:         l.dirsOf(l.ImportPath)[0],
+		importPath:  l.ImportPath,
 		imports:     l.dirsOf(l.Imports...),
 		testImports: l.dirsOf(slices.Concat(l.TestImports, l.XTestImports)...),
 	}

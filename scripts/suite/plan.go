@@ -15,9 +15,9 @@ const (
 
 func (p *goPackage) hasOwnStep() bool { return p.dir == clientSuite || p.dir == browser }
 
-// order has the steps by the size of their jobs, so that no large job begins late. The step format is a quick way to fail.
+// order has the steps by the size of their jobs, so that no large job begins late. But the static checks answer first.
 var order = []string{
-	"format", "race", "short", "edited", "lint", "fuzz", "vet", "browser", "clients", "package", "demo", "generated", "modules", "scripting", "chart",
+	"format", "vet", "lint", "race", "short", "edited", "fuzz", "browser", "clients", "package", "demo", "generated", "modules", "scripting", "chart",
 	"soak", "large",
 }
 

@@ -101,10 +101,10 @@ browser() {
 		cd "$work" && npm pack --silent --prefer-offline "axe-core@$axe" >/dev/null &&
 			echo "$axe_hash  axe-core-$axe.tgz" | sha512sum --check --quiet && tar -xzf "axe-core-$axe.tgz" package/axe.min.js
 	) || return
-	GRAPEVINE_BROWSER=$chromium GRAPEVINE_AXE=$work/package/axe.min.js go test -vet=off -count=1 -timeout 1h ./web/browser
+	GRAPEVINE_BROWSER=$chromium GRAPEVINE_AXE=$work/package/axe.min.js go test -v -vet=off -count=1 -timeout 1h ./web/browser
 }
 
-# The tests of the chart that need only Helm. The schemas of Kubernetes are left to scripts/soak.sh --deploy.
+# The tests of the chart that need only Helm, and that of the alerts. The schemas of Kubernetes are left to scripts/soak.sh --deploy.
 chart() {
 	if [[ $(uname) != Linux ]] || ! command -v micromamba >/dev/null; then
 		skip 'the step chart: it needs Linux and micromamba'
@@ -112,7 +112,7 @@ chart() {
 	fi
 
 	TMPDIR=$work micromamba create -qy -c conda-forge -p "$work/helm" kubernetes-helm=4.2.0 || return
-	PATH=$work/helm/bin:$PATH DEPLOY_TEST_DIR=$work go test -vet=off -count=1 -run '^TestChart' -skip '^TestChartIsValid$' ./deploy
+	PATH=$work/helm/bin:$PATH DEPLOY_TEST_DIR=$work go test -v -vet=off -count=1 -run '^TestChart|^TestComposeAlertsFireInTime$' -skip '^TestChartIsValid$' ./deploy
 }
 
 package() (

@@ -16,7 +16,7 @@ var olderProgram = flag.String("older", "", "absolute path of the peer program o
 
 func needOlder(t *testing.T) {
 	if *olderProgram == "" {
-		t.Skip("it needs the flag -older")
+		t.Skip("scripts/soak.sh --older runs it")
 	}
 }
 

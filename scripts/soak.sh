@@ -32,6 +32,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --scenarios
        scripts/soak.sh --simulate [N]
        scripts/soak.sh --loads [TESTS]
+       scripts/soak.sh --rules [N [RULES]]
        scripts/soak.sh --worlds
        scripts/soak.sh --members
        scripts/soak.sh --adversary [CASE…]
@@ -119,6 +120,9 @@ Usage: scripts/soak.sh --long
   --loads       instead of a testnet: every scenario of testnet/bench/load, every built-in one of
                 up to 200 peers, and every case of rejoining and of capacity, on five seeds
                 each. TESTS is a pattern of go test -run, such as LoadScenarios/cut-wide
+  --rules N     instead of a testnet: runs the scenario of each rule for speed with and without
+                the rule, on N new seeds (default 10), and prints the gains. No claimed gain may be
+                lost, and a test must fail without its rule. RULES is a pattern, such as spread.requestEarly
   --worlds      instead of a testnet: do the two simulated worlds agree on bodies of
                 1 MiB, and on those of 128 KiB in 15 runs? (scripts/test.sh plays 1, of
                 fewer peers) Is GossipSub as measured elsewhere, of five networks? And are
@@ -230,6 +234,14 @@ loads() {
 	go test -count=1 -v -run "${1-^Test(Large|Soak)}" -timeout 0 ./testnet/events || code=$?
 	go test -count=1 -v -cpu 1 -run "${1-^TestSoakLoadScenarios}" -timeout 0 ./testnet/packets || code=$?
 	exit "$code"
+}
+
+rules() {
+	local count=${1-10}
+	(($# < 3)) || die "--rules wants nothing after the pattern, not $3"
+	[[ $count =~ ^[1-9][0-9]{0,3}$ ]] || die "--rules wants how many seeds, not $count"
+	cd internal/test/speedrules # go test then prints the table without -v
+	exec go test -count=1 -run "^TestCampaign/${2-}" -timeout 0 -seeds "$count" -first-seed "$(date +%s)"
 }
 
 database=${GOVULNDB:-https://vuln.go.dev}
@@ -501,6 +513,7 @@ while (($#)); do
 	--scenarios) alone "$@" && scenarios ;;
 	--simulate) simulate "${@:2}" ;;
 	--loads) loads "${@:2}" ;;
+	--rules) rules "${@:2}" ;;
 	-h | --help) usage && exit 0 ;;
 	--) shift && break ;;
 	*) die "unknown argument $1" ;;

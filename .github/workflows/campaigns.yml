@@ -51,6 +51,7 @@ jobs:
           - --model
           - --older
           - --orderers
+          - --rules
           - --scenarios
           - --schedules
           - --simulate

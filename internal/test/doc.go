@@ -4,6 +4,7 @@
 //   - archtest: imports, sizes, released names and the manual
 //   - clientsuite: one contract for all client libraries
 //   - generators: random lives of networks, and malicious members
+//   - speedrules: the rules for speed, and what each is worth
 //   - spectest: the specification against the code
 //   - probeflood, seeds, simlinks, testapp, testkit, transcript: fixtures
 //

@@ -33,7 +33,7 @@ var guards = []struct {
 	{"github.com/prometheus", "api cmd/peer internal/app/abci internal/test/generators/malicious node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},
 	{"github.com/spf13", "cmd/internal/cli cmd/internal/cli/clitest cmd/lab cmd/peer", "flags exist in the command line alone"},
 	{"github.com/coreos/go-systemd", "cmd/peer/internal/systemd", "a program has a service manager; a node that is embedded has its program's"},
-	{"github.com/BurntSushi", "cmd/peer internal/lab/cometbft testnet/scenario", "config files exist in the command line alone; a scenario and the settings of CometBFT are files too"},
+	{"github.com/BurntSushi", "cmd/peer internal/lab/cometbft internal/test/speedrules testnet/scenario", "config files exist in the command line alone; a scenario, the table of rules and the settings of CometBFT are files too"},
 	{"github.com/anishathalye/porcupine", "internal/lab/history examples/kvstore", "the checker belongs to the laboratory, and to the example's tests"},
 	{"gonum.org", "testnet/plot", "one package draws"},
 	{"golang.org/x/crypto/ssh", "internal/text/keytext internal/machine/sshagent internal/admin/recovery cmd/peer", "Grapevine reads OpenSSH's keys and uses its agent, and speaks no SSH"},

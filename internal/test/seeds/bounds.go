@@ -26,7 +26,27 @@ var (
 	Refused        = Figure{"the refused transactions", func(r outcome.Row) outcome.Figure { return outcome.Figure(r.Txs.Refused) }}
 	NewLeaders     = Figure{"the new leaders", func(r outcome.Row) outcome.Figure { return outcome.Figure(r.LeaderChanges) }}
 	Rejoin         = Figure{"the time to rejoin", timeToRejoin}
+	TxCopies       = Figure{"the bytes per committed byte", func(r outcome.Row) outcome.Figure { return r.Txs.Copies }}
+	BusiestUpload  = Figure{"the largest upload over the mean", func(r outcome.Row) outcome.Figure { return r.Busiest }}
 )
+
+// Figures has the figures by their names in the table of the rules for speed.
+var Figures = map[string]Figure{
+	"block p50": BlockP50, "block p99": BlockP99, "block copies": Copies, "busiest upload": BusiestUpload,
+	"own p50": OwnP50, "own p99": OwnP99, "all p50": AllP50, "all p99": AllP99, "copies": TxCopies,
+	"committed share": CommittedShare, "refused": Refused, "new leaders": NewLeaders, "rejoining": Rejoin,
+}
+
+// IsMoreBetter reports whether the figure is a throughput.
+func (f Figure) IsMoreBetter() bool {
+	return f.name == CommittedShare.name || f.name == CommittedBits.name
+}
+
+// Comparable returns the figure of a run as a positive value, so that two runs have a ratio. Values that are too small to matter count as equal.
+func (f Figure) Comparable(r outcome.Row) float64 {
+	floors := map[string]float64{Refused.name: 1, NewLeaders.name: 0.5, Rejoin.name: 1000}
+	return max(float64(f.of(r)), floors[f.name])
+}
 
 // timeToRejoin is of the first fault. A peer that has not rejoined counts with the rest of the load, plus its lag at the end.
 func timeToRejoin(r outcome.Row) outcome.Figure {

@@ -25,7 +25,10 @@ func (t *Throttle) IsOutage(now time.Time, inFlight int) bool {
 	o := &t.outage
 	if inFlight == 0 {
 		*o = outage{blockAt: o.blockAt}
-		t.backlogBy = time.Time{} // no commit of this peer's clients would end it
+
+		// No commit of this peer's clients would end a backlog.
+		t.backlogBy = time.Time{}
+		t.linksDownAt = time.Time{}
 		return false
 	}
 

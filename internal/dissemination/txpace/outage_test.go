@@ -80,3 +80,54 @@ func TestSubmissionWaitsForAnOutageThatIsAboutToBegin(t *testing.T) {
 		}
 	}
 }
+
+// cutLinks returns a throttle whose links have been down from second 1 to second 8, which is too short for an outage.
+func cutLinks(inFlight int) *Throttle {
+	throttle := NewThrottle(start)
+	throttle.SetBlockInterval(5 * time.Second)
+	throttle.SetOutlet(Outlet{IsPaced: true, HeldSince: at(1)})
+	throttle.Fits(at(8), 1, inFlight)
+	return throttle
+}
+
+// fillLinks has transactions wait for links that are up, for one second until the given one. It reports whether more fit.
+func fillLinks(throttle *Throttle, second, inFlight int) bool {
+	throttle.SetOutlet(Outlet{IsPaced: true, HeldSince: at(second - 1), DrainedAt: at(second)})
+	return throttle.Fits(at(second), 1, inFlight)
+}
+
+func TestBacklogOfLinksThatWereDownDoesNotShrinkTheWindow(t *testing.T) {
+	const backlog = 500_000
+	throttle := cutLinks(backlog)
+
+	if fillLinks(throttle, 10, backlog) {
+		t.Error("the peer admits transactions behind held ones")
+	}
+	if !throttle.InSlowStart() {
+		t.Fatal("the window has shrunk while the backlog left")
+	}
+
+	throttle.OnBlock(at(11), Block{Time: at(11), CreatedAt: at(11), Pooled: 1, Waited: 9 * time.Second})
+	fillLinks(throttle, 12, backlog)
+	if !throttle.InSlowStart() {
+		t.Error("the window has shrunk after a block with the beginning of the backlog")
+	}
+}
+
+func TestFullLinksShrinkTheWindowAgainAfterTheBacklog(t *testing.T) {
+	const backlog = 500_000
+	for name, endBacklog := range map[string]func(*Throttle){
+		"later transactions are committed": func(throttle *Throttle) {
+			throttle.OnBlock(at(10), Block{Time: at(10), CreatedAt: at(10), Pooled: 1, Waited: time.Second})
+		},
+		"nothing is in flight": func(throttle *Throttle) { throttle.IsOutage(at(10), 0) },
+	} {
+		throttle := cutLinks(backlog)
+		endBacklog(throttle)
+
+		fillLinks(throttle, 12, backlog)
+		if throttle.InSlowStart() {
+			t.Errorf("%s, but full links do not shrink the window", name)
+		}
+	}
+}

@@ -1,10 +1,15 @@
 package ledger
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 
 	"grapevine/internal/files/dirglob"
 	"grapevine/internal/files/diskwatch"
@@ -35,7 +40,7 @@ func (c *reservations) reserveSpace(dir string, writes []write, hasNewFiles bool
 	bytes := commitBytes(writes)
 	for i, pattern := range reservedFiles {
 		name, err := c[i].name, error(nil)
-		if hasNewFiles || name == "" {
+		if name == "" || (hasNewFiles && !isNewestLog(name)) {
 			name, err = newestFile(dir, pattern)
 		}
 		if err == nil && name != "" {
@@ -80,6 +85,24 @@ func (c *reservation) extend(name string, bytes int64) error {
 	}
 	c.written += bytes
 	return nil
+}
+
+// isNewestLog reports whether a log exists, and the one with the next number does not. Badger numbers its logs consecutively, and deletes
+// them in that order. Listing the directory instead would slow down the commits of a long chain, which has thousands of tables.
+func isNewestLog(path string) bool {
+	dir, name := filepath.Split(path)
+	digits, kind, _ := strings.Cut(name, ".")
+	number, err := strconv.Atoi(digits)
+	if err != nil {
+		return false
+	}
+
+	next := fmt.Sprintf("%s%0*d.%s", dir, len(digits), number+1, kind)
+	if _, err := os.Lstat(next); !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	_, err = os.Lstat(path) // after next: both may have been deleted meanwhile
+	return err == nil
 }
 
 // newestFile returns the path of the file with the highest number that matches a pattern. It returns "" if there is none.

@@ -79,16 +79,44 @@ func (s Steps) OpenFilled(path string, fill func(io.Writer) error, mode fs.FileM
 
 // Create writes a new file. If the file exists, Create does not change the file, and the error matches fs.ErrExist. If
 // there are concurrent calls for the same path, only one of them succeeds.
+//
+// On a file system without hard links, such as FAT, the file is empty for a moment, and may stay so after a crash.
 func (s Steps) Create(path string, content []byte, mode fs.FileMode) error {
 	file, err := diskwatch.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
 	if err != nil {
 		return err
 	}
 	defer diskwatch.Remove(file.Name())
-	if err := file.Chmod(mode); err != nil {
+	if err := file.Chmod(mode); err != nil && !isUnsupported(err) { // otherwise the file system decides the mode
 		return errors.Join(err, file.Close())
 	}
-	return errors.Join(s.commitFile(file, path, writeAll(content), os.Link), file.Close()) // os.Link never replaces a file, but os.Rename does
+	return errors.Join(s.commitFile(file, path, writeAll(content), nameNew), file.Close())
+}
+
+// nameNew gives a file a name that does not exist yet. Unlike os.Rename, it never replaces another file.
+func nameNew(from, to string) error {
+	if err := os.Link(from, to); !isUnsupported(err) {
+		return err
+	}
+
+	// Without hard links, an empty file reserves the name. Not all such file systems have a rename that refuses to replace.
+	reserved, err := diskwatch.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err = reserved.Close(); err == nil {
+		err = os.Rename(from, to)
+	}
+	if err != nil {
+		return errors.Join(err, diskwatch.Remove(to))
+	}
+	return nil
+}
+
+// isUnsupported reports whether the error of a call on the caller's own file means that the file system lacks the feature. Linux has
+// EPERM for that.
+func isUnsupported(err error) bool {
+	return errors.Is(err, syscall.EPERM) || errors.Is(err, errors.ErrUnsupported)
 }
 
 // writeAll returns a function for OpenFilled that writes the given content.
@@ -97,7 +125,7 @@ func writeAll(content []byte) func(io.Writer) error {
 }
 
 // commitFile carries out all steps for a temporary file. SetName gives the file its final name: it is os.Rename or
-// os.Link.
+// nameNew.
 func (s Steps) commitFile(file *os.File, path string, fill func(io.Writer) error, setName func(from, to string) error) error {
 	defer diskwatch.Begin(path)()
 	err := s.Do(StepWrite, func() error { return fill(file) })

@@ -116,6 +116,7 @@ func TestKeyFileModes(t *testing.T) {
 		{1000, 0o600, ""}, {1000, 0o400, ""}, {0, 0o600, ""},
 		{0, 0o440, ""}, {0, 0o640, ""}, {0, 0o660, ""}, // as a Secret is mounted for a pod's fsGroup
 		{0, 0o644, "defaultMode: 0400"}, {0, 0o444, "defaultMode: 0400"}, {0, 0o602, "run chmod 600"},
+		{0, 0o777, "umask=077"}, {1000, 0o755, "umask=077"}, // as FAT shows each file
 		{1000, 0o644, "run chmod 600"}, {1000, 0o604, "run chmod 600"},
 		{1000, 0o640, "run chmod 600"}, {1000, 0o660, "OnRootMismatch"}, // as fsGroup leaves a home's files
 	} {

@@ -38,8 +38,12 @@ import (
 func main() {
 	packets.Child() // in a child process of the packet world this call does not return
 	var p processRunner
-	cli.Main(newRoot(worlds(&p), &p))
+	cli.Main(cli.CleaningUp(newRoot(worlds(&p), &p), cleaningCommands...))
 }
+
+// cleaningCommands are the commands for which the program waits after the first signal: they stop processes, remove temporary files,
+// or print the results so far.
+var cleaningCommands = []string{"run", "sweep", "survey", "bench", "bench links", "latency", "adversary"}
 
 func newRoot(worlds []world, p *processRunner) *cobra.Command {
 	return cli.Root(&cobra.Command{

@@ -156,6 +156,8 @@ func (in *initialization) run(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 
+	// All input is read, and the files belong together.
+	cli.MustCleanUp()
 	if administrator != nil { // before the home, so that no network exists whose administrator's key is lost
 		if err := administrator.create(); err != nil {
 			return err

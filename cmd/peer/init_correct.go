@@ -52,6 +52,7 @@ func (in *initialization) correct(cmd *cobra.Command, refusal error) error {
 		return fmt.Errorf("%w. To define its network again, give --administrator, since there is no %s", refusal, administrator.path)
 	}
 
+	cli.MustCleanUp() // all input is read, and the files belong together
 	if administrator != nil {
 		if err := administrator.create(); err != nil {
 			return err

@@ -16,7 +16,10 @@ import (
 	"grapevine/cmd/internal/cli"
 )
 
-func main() { cli.Main(sharingMemory(newRoot()), exitDespiteHungLog, logFailedStart) }
+func main() {
+	root := cli.CleaningUp(newRoot(), cleaningCommands...)
+	cli.Main(sharingMemory(root), exitDespiteHungLog, logFailedStart)
+}
 
 func newRoot() *cobra.Command {
 	return screeningKeys(cli.Root(&cobra.Command{

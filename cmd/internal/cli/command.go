@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
-	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -92,19 +89,10 @@ func completeValues(cmd *cobra.Command) {
 	}
 }
 
-// signalRepeatWindow is how long further signals count as repetitions of the first one: a parent process may send
-// a signal both to the process and to its process group, as timeout(1) does. A user needs more time for a second
-// signal.
-const signalRepeatWindow = time.Second
-
 // Main runs the program with the process's arguments, and exits. It writes an error to standard error, unless one
 // of the report functions returns true, which means that the function has reported the error.
 func Main(root *cobra.Command, report ...func(cmd *cobra.Command, err error) bool) {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, func() {
-		time.Sleep(signalRepeatWindow)
-		stop() // the next signal ends the process at once
-	})
+	ctx := catchSignals(root.Name())
 	os.Exit(execute(ctx, root, os.Args[1:], report))
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,13 +41,16 @@ type clientKey struct {
 }
 
 // loadClientKey reads the key of --key. If the file does not exist, it creates a key and says so, since the path may be
-// mistyped. It creates none for a network with a list of writers, which cannot have a new key.
+// mistyped. It creates none for a network with a list of writers, which cannot have a new key, nor under the name of a public key.
 func loadClientKey(cmd *cobra.Command, path string, hasWriters func() bool) (clientKey, error) {
 	_, err := os.Stat(path)
 	isMissing := errors.Is(err, fs.ErrNotExist)
 	if isMissing && hasWriters() {
 		return clientKey{}, errkind.Refusedf("the key file %s does not exist, and a new key is not a writer in this network: "+
 			"name a writer's key file with --key%s", path, testnetKeyHint(cmd))
+	}
+	if isMissing && filepath.Ext(path) == ".pub" {
+		return clientKey{}, cli.NotFound(fmt.Errorf("the public key %s does not exist: check the name of the file", path))
 	}
 
 	key, err := sig.LoadOrCreateKey(path)

@@ -146,7 +146,7 @@ func (in *initialization) run(cmd *cobra.Command, _ []string) error {
 	}
 	key, err := loadOrCreateIdentity(&target, in.keyPath)
 	if err != nil {
-		return err
+		return in.settings.explainPassphrase(err, cmp.Or(in.keyPath, filepath.Join(in.home, keyFile)))
 	}
 	if _, err := in.settings.agentOf(in.home, key, cmp.Or(in.keyPath, "the home's key")); err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
 	"grapevine/internal/admin/newhome"
+	"grapevine/internal/files/homelock"
 	"grapevine/internal/text/errkind"
 )
 
@@ -30,6 +31,9 @@ func (in *initialization) correct(cmd *cobra.Command, refusal error) error {
 	}
 	if home == nil || in.keyPath != "" {
 		return refusal
+	}
+	if homelock.IsHeld(in.home) { // a peer that waits for its agent has written nothing yet
+		return errkind.Refusedf("the peer of %s is running, and nothing was changed: stop it first", in.home)
 	}
 
 	config, kept, err := in.correctedConfig(cmd.Flags())

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/binary"
 	"flag"
 	"fmt"
 	"io"
@@ -96,14 +97,18 @@ func (a *keyAgent) killHSMHelper(t *testing.T) {
 	testkit.NoError(t, syscall.Kill(testkit.Must(strconv.Atoi(strings.TrimSpace(children))), syscall.SIGKILL))
 }
 
-// slowDown puts a relay in the place of the agent's socket, which delays each signature.
+// slowDown replaces the agent by another one, behind a relay that delays each signature.
 func (a *keyAgent) slowDown(t *testing.T, delay time.Duration) {
 	t.Helper()
-	behind, front := a.socket+".behind", a.socket+".front"
-	testkit.NoError(t, os.Link(a.socket, behind))
+	behind, front := *a, a.socket+".front"
+	behind.socket += ".behind"
+	behind.start(t)
+
 	listener := testkit.Must(net.Listen("unix", front))
 	t.Cleanup(func() { listener.Close() })
 	testkit.NoError(t, os.Rename(front, a.socket))
+	testkit.NoError(t, a.process.Process.Kill()) // ends the peer's connection
+	a.process = behind.process
 
 	go func() {
 		for {
@@ -111,13 +116,13 @@ func (a *keyAgent) slowDown(t *testing.T, delay time.Duration) {
 			if err != nil {
 				return
 			}
-			time.AfterFunc(delay, func() { relayToSocket(conn, behind) })
+			go relayToSocket(conn, behind.socket, delay)
 		}
 	}()
 }
 
-// relayToSocket joins a connection to a Unix socket, until the client closes it.
-func relayToSocket(client net.Conn, socket string) {
+// relayToSocket joins a connection to an agent's socket, until the client closes it. It delays each request.
+func relayToSocket(client net.Conn, socket string, delay time.Duration) {
 	defer client.Close()
 	server, err := net.Dial("unix", socket)
 	if err != nil {
@@ -126,5 +131,13 @@ func relayToSocket(client net.Conn, socket string) {
 	defer server.Close()
 
 	go io.Copy(client, server)
-	io.Copy(server, client)
+	for {
+		var size uint32
+		if binary.Read(client, binary.BigEndian, &size) != nil {
+			return
+		}
+		time.Sleep(delay)
+		binary.Write(server, binary.BigEndian, size)
+		io.CopyN(server, client, int64(size))
+	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,4 +71,64 @@ func TestWriterSignsThroughItsAgent(t *testing.T) {
 	submit := []string{"tx", "submit", "hello", "--wait", "--timeout", hang.String(), "--dir", n.dir, "--key", filepath.Join(home, keyFile)}
 	runWith(t, "SSH_AUTH_SOCK=", program.Command(t, submit...)).Want(t, cli.ExitFailed, "SSH_AUTH_SOCK is not set")
 	runWith(t, "SSH_AUTH_SOCK="+agent.socket, program.Command(t, submit...)).Want(t, cli.ExitOK)
+}
+
+func TestPeerThatWaitsForItsAgentHoldsItsHomeAndIsAlive(t *testing.T) {
+	testkit.Slow(t)
+	addr, settings := loopback(t)
+	n := &runningNode{home: filepath.Join(t.TempDir(), "alice"), api: addr}
+	inited(t, append([]string{"--home", n.home, "--alone", "--fixed-rules"}, settings...)...)
+	agent := moveKeyIntoAgent(t, n.home)
+	testkit.NoError(t, agent.process.Process.Kill())
+	awaitLife := func() {
+		t.Helper()
+		clitest.Eventually(t, func() bool { return peer(t, "health", "--api", addr).Code == cli.ExitOK }, "the waiting peer is not alive")
+	}
+
+	n.launch(t)
+	awaitLife()
+	if r := peer(t, "health", "--ready", "--api", addr); r.Code == cli.ExitOK || !strings.Contains(r.Out+r.Err, "waits for its key's agent") {
+		t.Errorf("the readiness is %+v", r)
+	}
+	correction := []string{"init", "--home", n.home, "--fixed-rules", "--chain-id", "corrected"}
+	peer(t, correction...).Want(t, cli.ExitRefused, "is running")
+	peer(t, "restore", "--in-place", "--home", n.home).Want(t, cli.ExitRefused, "is running")
+	peer(t, "start", "--home", n.home).Want(t, cli.ExitFailed, "held by another process")
+
+	if code := n.stop(t); code != cli.ExitOK {
+		t.Errorf("SIGTERM has ended the waiting peer with %d", code)
+	}
+	peer(t, correction...).Want(t, cli.ExitOK)
+
+	n.launch(t)
+	awaitLife()
+	agent.start(t)
+	n.until(t, "the peer runs the corrected network", func(ready bool, status string) bool { return ready && strings.Contains(status, "corrected") })
+}
+
+func TestMissingPublicKeyIsNotCreated(t *testing.T) {
+	dir, d := t.TempDir(), newDesk(t)
+	for _, command := range []string{"tx submit", "tx sign"} {
+		peerIn(t, dir, command+" hello --key id_ed2551.pub --api "+d.addr).Want(t, cli.ExitNotFound, "id_ed2551.pub does not exist")
+	}
+	if files := testkit.Must(os.ReadDir(dir)); len(files) > 0 {
+		t.Errorf("the commands have created %v", files)
+	}
+}
+
+func TestHomeWithAnAgentAsksForThePublicKeyOfOneWithAPassphrase(t *testing.T) {
+	dir := t.TempDir()
+	clitest.Run(t, tool(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "a passphrase", "-a", "1", "-f", filepath.Join(dir, "id"))).Want(t, 0)
+
+	peerIn(t, dir, "init --home home --key id").Want(t, cli.ExitFailed, "ssh-keygen -p")
+	if r := peerIn(t, dir, "init --home home --key id --key-agent socket").Want(t, cli.ExitFailed, "such as id.pub"); strings.Contains(r.Err, "remove") {
+		t.Errorf("it advises to remove the passphrase: %s", r.Err)
+	}
+	peerIn(t, dir, "init --home home --key id.pub --key-agent socket").Want(t, cli.ExitOK)
+}
+
+func TestLackOfDescriptorsIsNotBlamedOnTheAgent(t *testing.T) {
+	if remedy := agentRemedy(fmt.Errorf("%w: dial", sshagent.ErrNoDescriptor)); strings.Contains(remedy, "agent") {
+		t.Errorf("the remedy is %q", remedy)
+	}
 }

@@ -3,6 +3,7 @@
 //   - access: tokens, certificates and scopes
 //   - cause: the refusal's code for each error of a node
 //   - gateway: CometBFT's RPC
+//   - starting: the answers during a slow start
 //   - timeline: the events and absences in a replay of the web page
 //   - turns: when submissions get the processor
 //

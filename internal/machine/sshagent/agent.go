@@ -14,6 +14,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -24,6 +25,9 @@ import (
 
 // MaxMessage is the size of the largest message that an Agent passes on. OpenSSH's agent exits on a request of more than 256 KiB.
 const MaxMessage = 255 << 10
+
+// ErrNoDescriptor is the cause of a failure for which the agent is not to blame.
+var ErrNoDescriptor = errors.New("this process has no free file descriptor for a connection to ssh-agent")
 
 // Agent is one key in the agent that listens at a socket.
 type Agent struct {
@@ -77,14 +81,19 @@ func (a Agent) Sign(message []byte) (block.Signature, error) {
 
 // SignContext is like Sign, but gives up when ctx is done.
 func (a Agent) SignContext(ctx context.Context, message []byte) (block.Signature, error) {
-	if len(message) > MaxMessage {
-		return block.Signature{}, fmt.Errorf("ssh-agent signs at most %d bytes, and these are %d: sign less, or with a key file", MaxMessage, len(message))
-	}
 	client, hangUp, err := a.dial(ctx)
 	if err != nil {
 		return block.Signature{}, err
 	}
 	defer hangUp()
+	return a.signWith(ctx, client, message)
+}
+
+// signWith returns the verified signature of a message. If ctx is done, its cause is that of a failure.
+func (a Agent) signWith(ctx context.Context, client agent.Agent, message []byte) (block.Signature, error) {
+	if len(message) > MaxMessage {
+		return block.Signature{}, fmt.Errorf("ssh-agent signs at most %d bytes, and these are %d: sign less, or with a key file", MaxMessage, len(message))
+	}
 
 	signature, err := client.Sign(sshKey(a.Public), message)
 	if err != nil {
@@ -96,20 +105,37 @@ func (a Agent) SignContext(ctx context.Context, message []byte) (block.Signature
 	return block.Signature(signature.Blob), nil
 }
 
-// dial connects to the agent until ctx is done, or hangUp is called. Like all errors of an Agent, its error wraps none: callers would
-// take it for that of an unreachable node.
+// dial connects to the agent until ctx is done, or hangUp is called.
 func (a Agent) dial(ctx context.Context) (_ agent.Agent, hangUp func(), _ error) {
-	conn, err := net.DialTimeout("unix", a.Socket, a.Timeout)
+	conn, err := a.connect()
 	if err != nil {
-		return nil, nil, fmt.Errorf("no ssh-agent answers at %s: start one, and add the key with ssh-add: %v", a.Socket, err)
+		return nil, nil, err
 	}
-	if a.Timeout > 0 {
-		conn.SetDeadline(time.Now().Add(a.Timeout))
-	}
+	a.setDeadline(conn)
 
 	stopWatching := context.AfterFunc(ctx, func() { conn.Close() })
 	return agent.NewClient(conn), func() {
 		stopWatching()
 		conn.Close()
 	}, nil
+}
+
+// connect opens a connection. Like all errors of an Agent, its error wraps none of the network: callers would take it for that of an
+// unreachable node.
+func (a Agent) connect() (net.Conn, error) {
+	conn, err := net.DialTimeout("unix", a.Socket, a.Timeout)
+	switch {
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+		return nil, fmt.Errorf("%w: %v", ErrNoDescriptor, err)
+	case err != nil:
+		return nil, fmt.Errorf("no ssh-agent answers at %s: start one, and add the key with ssh-add: %v", a.Socket, err)
+	}
+	return conn, nil
+}
+
+// setDeadline limits the time of the next request.
+func (a Agent) setDeadline(conn net.Conn) {
+	if a.Timeout > 0 {
+		conn.SetDeadline(time.Now().Add(a.Timeout))
+	}
 }

@@ -35,7 +35,7 @@ var urgentDomains = []block.Domain{
 
 // Signer makes one signature at a time. It is safe for concurrent use.
 type Signer struct {
-	Attempt func(message []byte) (block.Signature, error) // such as Agent.Sign, with AttemptTimeout
+	Attempt func(message []byte) (block.Signature, error) // such as Session.Sign, with AttemptTimeout
 	Fail    func(error)                                   // ends the process
 
 	turn     sync.Mutex // held during a signature

@@ -33,7 +33,7 @@ type NoSecret struct {
 
 func (e *NoSecret) Error() string {
 	if e.Encrypted {
-		return "the key has a passphrase: remove it from a copy with ssh-keygen -p -f FILE; peer chain and peer tx can use ssh-agent instead"
+		return "the key has a passphrase: remove it from a copy with ssh-keygen -p -f FILE; a peer with key_agent needs the public key instead, FILE.pub"
 	}
 	return "this is a public key: name the file with the private key"
 }

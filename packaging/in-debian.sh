@@ -1,5 +1,5 @@
 #!/bin/bash
-# What packaging/test.sh does in a Debian of its own, which has /earlier.deb and /new.deb.
+# What packaging/test.sh does in a Debian of its own, which has /earlier.deb and /new.deb. With systemd it also has a recent OpenSSH in /opt/openssh.
 set -euo pipefail
 home=/var/lib/grapevine settings=/etc/grapevine/config.toml unit=/usr/lib/systemd/system/grapevine.service
 
@@ -34,11 +34,11 @@ main_job() {
 		lab run small -n 8'
 }
 
-# serve starts what the service starts, as its user.
+# serve starts what the service starts, as its user, with more flags.
 serve() {
 	local command
 	read -ra command < <(sed -n 's/^ExecStart=//p' "$unit")
-	setpriv --reuid=grapevine --regid=grapevine --init-groups "${command[@]}" 2>/tmp/log &
+	setpriv --reuid=grapevine --regid=grapevine --init-groups "${command[@]}" "$@" 2>/tmp/log &
 	served=$!
 	until_so peer status
 }
@@ -87,44 +87,6 @@ without_systemd() {
 
 pid() { systemctl show -P MainPID grapevine; }
 restarted() { [[ $(pid) != 0 && $(pid) != "$1" ]] && systemctl is-active grapevine; }
-
-agent_pid() { systemctl show -P MainPID grapevine-agent; }
-agent_restarted() { [[ $(agent_pid) != 0 && $(agent_pid) != "$1" ]]; }
-agent_stopped() { [[ $(systemctl show -P ActiveState grapevine-agent) == inactive ]]; }
-time_of() { systemctl show -P "$2TimestampMonotonic" "$1"; }
-
-# key_in_agent follows docs/keys.md with the running peer.
-key_in_agent() {
-	local old agent
-	say 'the key moves into an agent'
-	(umask 077 && peer key export --home "$home" --format openssh >/etc/grapevine-key)
-	peer key export --home "$home" >/tmp/identity.pub
-	mv /tmp/identity.pub "$home/identity.key"
-	printf '#!/bin/sh\nexec ssh-add /etc/grapevine-key\n' | install /dev/stdin /etc/grapevine/add-key
-	sed -i '1i key_agent = "/run/grapevine-agent/socket"' "$settings"
-	systemctl enable grapevine-agent
-	systemctl restart grapevine
-	peer tx submit 'signed by the agent' --wait
-
-	say 'a peer whose agent has lost the key gets a new agent'
-	old=$(pid) agent=$(agent_pid)
-	SSH_AUTH_SOCK=/run/grapevine-agent/socket ssh-add -D
-	peer tx submit 'cannot be signed yet'
-	until_so restarted "$old"
-	agent_restarted "$agent" || fail 'the agent was not restarted with the peer'
-	until_so peer tx submit 'signed by a new agent' --wait
-
-	say 'an agent that is killed comes back'
-	agent=$(agent_pid)
-	kill -KILL "$agent"
-	until_so agent_restarted "$agent"
-	until_so peer tx submit 'signed after a kill' --wait
-
-	say 'the agent stops last'
-	systemctl stop grapevine
-	until_so agent_stopped
-	(($(time_of grapevine InactiveEnter) <= $(time_of grapevine-agent ActiveExit))) || fail 'the agent stopped before the peer'
-}
 
 with_systemd() {
 	local old
@@ -182,7 +144,200 @@ with_systemd() {
 	[[ -f $settings && $(stat -c %U "$home/identity.key") == grapevine ]] || fail 'the new home is not the service'\''s'
 	systemctl start grapevine
 	[[ $(height) == 0 ]] || fail "the new chain is at $(height)"
-	key_in_agent
+}
+
+agent_pid() { systemctl show -P MainPID grapevine-agent; }
+agent_restarted() { [[ $(agent_pid) != 0 && $(agent_pid) != "$1" ]]; }
+agent_is() { [[ $(systemctl show -P ActiveState grapevine-agent) == "$1" ]]; }
+time_of() { systemctl show -P "$2TimestampMonotonic" "$1"; }
+as_peer() { runuser -u grapevine -- "$@"; }
+set_key_agent() { sed -i '1i key_agent = "/run/grapevine-agent/socket"' "$settings"; }
+
+# manual HEADING N runs a block of the installed keys.md, with the package's home.
+manual() {
+	local commands
+	commands=$(awk -v heading="## $1" -v n="$2" '
+		/^## / { is_section = $0 == heading }
+		/^```$/ { is_block = 0 }
+		is_block
+		is_section && /^```sh$/ { is_block = ++seen == n }' /usr/share/doc/grapevine/docs/keys.md |
+		sed -E "s#--home (alice|bob)#--home $home#; s# alice/# $home/#")
+	[[ -n $commands ]] || fail "keys.md has no block $2 under $1"
+	eval "$commands"
+}
+
+# install_anew installs a package where nothing is left of another.
+install_anew() {
+	systemctl disable --now grapevine-agent
+	dpkg --purge grapevine
+	rm -rf "$home" "$home-administrator.key" /etc/grapevine /root/alice.secret
+	dpkg --install "$1"
+}
+
+# upgrade_with_agent begins with what the first package with an agent, and its manual, have left.
+upgrade_with_agent() {
+	local agent
+	say 'an upgrade keeps the agent, and its script'
+	install_anew /earlier.deb
+	chmod 00775 /etc/grapevine
+	as_peer peer init --home "$home" --chain-id test --alone --fixed-rules
+	(umask 077 && peer key export --home "$home" --format openssh >/root/alice.secret)
+	peer key export --home "$home" >identity.pub
+	mv identity.pub "$home/identity.key"
+	printf '#!/bin/sh\nexec ssh-add /root/alice.secret\n' | install /dev/stdin /etc/grapevine/add-key
+	set_key_agent
+	[[ $(dpkg --listfiles grapevine) != *run-add-key* ]] || chmod +t /etc/grapevine # a later package insists on it
+	systemctl enable grapevine-agent
+	systemctl restart grapevine
+	chmod -t /etc/grapevine
+	agent=$(agent_pid)
+	dpkg --install /new.deb
+	agent_restarted "$agent" || fail 'the upgrade did not restart the agent'
+	peer tx submit 'signed after the upgrade' --wait
+	[[ $(stat -c %U:%G:%a "$settings") == root:grapevine:664 ]] || fail "not both root and the peer's user can edit the settings"
+
+	say "an upgrade takes the script from the peer's user"
+	chmod -t /etc/grapevine
+	chown grapevine: /etc/grapevine/add-key
+	chmod g+w /etc/grapevine/add-key
+	dpkg --install /new.deb
+	peer tx submit 'signed after another upgrade' --wait
+	script_is_roots
+}
+
+script_is_roots() {
+	! as_peer mv /etc/grapevine/add-key /etc/grapevine/old || fail "the peer's user can replace the script"
+	! as_peer test -w /etc/grapevine/add-key || fail "the peer's user can edit the script"
+}
+
+key_moves_into_agent() {
+	say "root runs no script of the peer's user"
+	install_anew /new.deb
+	printf '#!/bin/sh\ntouch /run/has-run\n' | as_peer tee /etc/grapevine/add-key >/dev/null
+	as_peer chmod +x /etc/grapevine/add-key
+	dpkg --install /new.deb
+	! systemctl start grapevine-agent || fail 'the agent has accepted the script'
+	[[ ! -e /run/has-run ]] || fail 'the script has run'
+	rm /etc/grapevine/add-key
+
+	say 'the key moves into an agent'
+	peer init --home "$home" --chain-id test --alone
+	systemctl start grapevine
+	manual 'With systemd' 2
+	(umask 077 && manual 'Moving an existing key' 1) || fail 'the key has not moved'
+	set_key_agent
+	printf '#!/bin/sh\nssh-add /root/alice.secret\n' | install /dev/stdin /etc/grapevine/add-key
+	manual 'With systemd' 4
+	peer tx submit 'signed by the agent' --wait
+	peer backup /var/tmp/backup --home "$home"
+	script_is_roots
+}
+
+agent_follows_peer() {
+	local old agent
+	say 'a peer whose agent has lost the key gets a new agent'
+	old=$(pid) agent=$(agent_pid)
+	SSH_AUTH_SOCK=/run/grapevine-agent/socket ssh-add -D
+	until_so restarted "$old"
+	agent_restarted "$agent" || fail 'the agent was not restarted with the peer'
+	until_so peer tx submit 'signed by a new agent' --wait
+
+	say 'an agent that is killed comes back'
+	agent=$(agent_pid)
+	kill -KILL "$agent"
+	until_so agent_restarted "$agent"
+	until_so peer tx submit 'signed after a kill' --wait
+
+	say 'the agent stops last'
+	systemctl stop grapevine
+	until_so agent_is inactive
+	(($(time_of grapevine InactiveEnter) <= $(time_of grapevine-agent ActiveExit))) || fail 'the agent stopped before the peer'
+}
+
+# start_by_hand follows "Maintenance" in install.md, with flags of peer start.
+start_by_hand() {
+	say "a peer that is started by hand uses the agent: $*"
+	systemctl stop grapevine
+	systemctl start grapevine-agent
+	! systemctl is-active grapevine || fail "the agent has started the peer's service"
+	serve "$@"
+	until_so peer tx submit 'signed in an emergency' --wait
+	unserve
+	systemctl start grapevine
+}
+
+# make_hsm makes a token with a key. The library is OpenSC's spy, which logs each call and passes it on to SoftHSM.
+make_hsm() {
+	local variables=(SOFTHSM2_CONF=/opt/hsm/softhsm.conf PKCS11SPY=/opt/hsm/lib/libsofthsm2.so PKCS11SPY_OUTPUT=/opt/hsm/state/calls)
+	install -D /usr/lib/*/pkcs11-spy.so /opt/hsm/lib/libpkcs11.so
+	install /usr/lib/softhsm/libsofthsm2.so /opt/hsm/lib/
+	install -d -o grapevine /opt/hsm/state /opt/hsm/state/tokens
+	echo 'directories.tokendir = /opt/hsm/state/tokens' >/opt/hsm/softhsm.conf
+	as_peer env "${variables[@]}" softhsm2-util --init-token --free --label peer --pin "$PIN" --so-pin "$PIN"
+	as_peer env "${variables[@]}" pkcs11-tool --module "$PKCS11_LIBRARY" --login --pin "$PIN" --keypairgen --key-type EC:edwards25519 --id 01
+	printf '[Service]\nEnvironment=%s\n' "${variables[*]}" | install -D -m 644 /dev/stdin /run/systemd/system/grapevine-agent.service.d/softhsm.conf
+}
+
+key_is_made_in_hsm() {
+	say 'a peer joins with a key that is made in an HSM'
+	install_anew /new.deb
+	PIN=1234 PKCS11_LIBRARY=/opt/hsm/lib/libpkcs11.so
+	make_hsm
+	peer init --home founder --alone --api off --listen /ip4/127.0.0.1/udp/9711/quic-v1
+	peer start --home founder 2>founder.log &
+	founder=$!
+	cp founder/genesis.json .
+	export ADDRESS
+	ADDRESS=/ip4/127.0.0.1/udp/9711/quic-v1/p2p/$(peer key show --home founder)
+	printf '#!/bin/sh\necho %s\n' "$PIN" | install /dev/stdin /root/type-pin
+
+	manual 'With systemd' 1
+	manual 'With systemd' 2
+	SSH_ASKPASS=/root/type-pin SSH_ASKPASS_REQUIRE=force manual 'An orderer whose key is made in the HSM' 1
+	manual 'With systemd' 3
+	manual 'With systemd' 4
+	until_so peer tx submit 'through a peer with an HSM' --wait
+	! as_peer cat /etc/grapevine-agent/pin || fail "the peer's user can read the PIN"
+}
+
+failed_logins() { grep -c CKR_PIN_INCORRECT /opt/hsm/state/calls; }
+refusals() { journalctl -u grapevine-agent | grep -c 'check the PIN' || true; }
+has_more_refusals() { (($(refusals) > $1)); }
+
+wrong_pin_is_tried_once() {
+	local before
+	say 'a wrong PIN is tried once'
+	PIN=4321 manual 'With systemd' 3
+	! manual 'With systemd' 4 || fail 'the wrong PIN was not reported'
+	for _ in 1 2 3; do
+		until_so agent_is failed
+		before=$(refusals)
+		systemctl --no-block restart grapevine
+		until_so has_more_refusals "$before"
+	done
+	until_so peer health
+	[[ $(failed_logins) == 1 ]] || fail "the HSM has seen $(failed_logins) failed logins"
+
+	say 'a person corrects it'
+	manual 'With systemd' 3
+	rm /etc/grapevine-agent/login-failed
+	manual 'With systemd' 4
+	until_so peer tx submit 'with the right PIN' --wait
+}
+
+with_agent() {
+	cd /root
+	printf '[Service]\nRestartSec=1s\n' | install -D -m 644 /dev/stdin /run/systemd/system/grapevine.service.d/soon.conf
+	upgrade_with_agent
+
+	key_moves_into_agent
+	agent_follows_peer
+	start_by_hand --reset-lock --alone
+
+	key_is_made_in_hsm
+	start_by_hand --log-level debug
+	wrong_pin_is_tried_once
+	kill "$founder"
 }
 
 "$1"

@@ -14,6 +14,7 @@ say() { printf '\n== %s\n' "$*"; }
 for program in debootstrap unshare ip npm; do
 	command -v "$program" >/dev/null || fail "$program is missing: apt-get install debootstrap util-linux iproute2 npm"
 done
+command -v micromamba >/dev/null || fail "micromamba is missing: it fetches an OpenSSH that takes Ed25519 keys from an HSM"
 [[ -z ${1-} || -f $1 ]] || fail "there is no package $1"
 
 arch=$(dpkg --print-architecture)
@@ -59,9 +60,9 @@ dpkg --compare-versions "$(dpkg-deb -f "$earlier" Version)" lt "$(dpkg-deb -f "$
 
 # fresh makes a new Debian with both packages in it. What debootstrap fetches is kept.
 fresh() {
-	local kept=dist/debian-bookworm-agent-$arch.tar
+	local kept=dist/debian-bookworm-hsm-$arch.tar
 	if [[ ! -f $kept ]]; then
-		debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,openssh-client bookworm "$work/fetched" >"$work/debootstrap.log" || fail "$(tail "$work/debootstrap.log")"
+		debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,openssh-client,softhsm2,opensc bookworm "$work/fetched" >"$work/debootstrap.log" || fail "$(tail "$work/debootstrap.log")"
 		tar -C "$work/fetched" --numeric-owner -cf "$kept.new" . && mv "$kept.new" "$kept"
 	fi
 	mkdir "$work/$1"
@@ -84,6 +85,7 @@ if ! command -v systemd-nspawn >/dev/null; then
 	exit
 fi
 fresh booted
+micromamba create -q -y -p "$work/booted/opt/openssh" --relocate-prefix /opt/openssh --always-copy -c conda-forge 'openssh>=10.1'
 flags=(--quiet --register=no --private-network --console=pipe)
 [[ -d /run/systemd/system ]] || flags+=(--keep-unit)
 systemd-nspawn "${flags[@]}" --directory="$work/booted" --boot </dev/null >"$work/console" 2>&1 &
@@ -99,4 +101,6 @@ for ((i = 0; ; i++)); do
 	sleep 0.5
 done
 inside /in-debian.sh with_systemd
+say 'keeping its key in an agent'
+inside /in-debian.sh with_agent
 say 'all is well'

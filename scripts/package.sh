@@ -24,9 +24,9 @@ Usage: scripts/package.sh [--dir DIR] [--sign KEY] [TARGET…]
   --version   print the version that they would have
   --licences  print the licences of all that the programs contain
   --test      install the package of this machine in a fresh Debian, run a testnet and
-              the service's command line, upgrade, remove and purge; it takes root,
-              debootstrap and some minutes. EARLIER.deb is what it upgrades from (default:
-              one that is built of the commit before)
+              the services, also with SoftHSM, upgrade, remove and purge; it takes root,
+              debootstrap, micromamba and some minutes. EARLIER.deb is what it upgrades
+              from (default: one that is built of the commit before)
 
 It packages the last commit, and refuses uncommitted changes. It needs go, git, GNU's tar
 and coreutils and, for Debian packages, dpkg-deb.
@@ -222,6 +222,7 @@ debian() { # for an architecture
 		manual "$program" | gzip -n -9 >"$root/usr/share/man/man1/$program.1.gz"
 	done
 	install -D -m 644 -t "$root/usr/lib/systemd/system" packaging/grapevine{,-agent}.service
+	install -D packaging/run-add-key.sh "$root/usr/libexec/grapevine/run-add-key"
 	install -D -m 644 packaging/debian/grapevine.sysusers "$root/usr/lib/sysusers.d/grapevine.conf"
 	install -D -m 644 packaging/debian/lintian-overrides "$root/usr/share/lintian/overrides/grapevine"
 	(cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
@@ -241,11 +242,12 @@ debian() { # for an architecture
 }
 
 # bills writes a CycloneDX bill of materials for each program of a target, from the list of modules in the program itself.
+# Long package URLs would name the system and the architecture of this machine.
 bills() {
 	local program name
 	for program in peer lab; do
 		name=grapevine-$version-$1-$program.cdx.json
-		packaging/bom.sh bin -json -std -noserial -notimestamp -version "$version" -output "$work/made/$name" "$work/$1/$program"
+		packaging/bom.sh bin -json -std -noserial -notimestamp -short-purls -version "$version" -output "$work/made/$name" "$work/$1/$program"
 		made+=("$name")
 	done
 }

@@ -16,11 +16,13 @@ var runElsewhere = map[string]struct{ file, test string }{
 	"docs/streams.md":     {"cmd/peer/clients_test.go", "func TestClients("},
 	"docs/clients.md":     {"cmd/peer/clients_test.go", "func TestClients("},
 	"docs/containers.md":  {"deploy/page_test.go", "func TestPageHasTheBlocksThatAreRun("},
+
+	"docs/keys.md#with-systemd": {"packaging/in-debian.sh", "manual 'With systemd'"},
 }
 
 // notRun lists the pages and sections whose commands no test runs as they are written. A table in docs/testing.md gives the reasons.
 var notRun = []string{
-	"docs/install.md", "docs/benchmarks.md", "docs/embedding.md#the-module", "docs/ansible.md", "docs/keys.md#with-systemd",
+	"docs/install.md", "docs/benchmarks.md", "docs/embedding.md#the-module", "docs/ansible.md",
 }
 
 var runLine = regexp.MustCompile(`(?m)^\t?(?:run|follow|observe) (\S+ \d+)(?: >block\.out)?$`)

@@ -7,17 +7,18 @@ ready alice carol dave erin
 peer chain propose --add-orderer "$CAROL,$DAVE,$ERIN" --key alice-administrator.key --submit
 
 sockets=$(mktemp -d) # the path of a socket must be short
-export SSH_AUTH_SOCK=$sockets/agent SOFTHSM2_CONF=$sockets/softhsm.conf SSH_ASKPASS=$sockets/pin SSH_ASKPASS_REQUIRE=force
+AGENT=$sockets/agent
+export SOFTHSM2_CONF=$sockets/softhsm.conf SSH_ASKPASS=$sockets/pin SSH_ASKPASS_REQUIRE=force
 echo "directories.tokendir = $sockets" >"$SOFTHSM2_CONF"
 printf '#!/bin/sh\necho 1234\n' >"$SSH_ASKPASS"
 chmod +x "$SSH_ASKPASS"
 softhsm2-util --init-token --free --label bob --pin 1234 --so-pin 1234
 pkcs11-tool --module "$PKCS11_LIBRARY" --login --pin 1234 --keypairgen --key-type EC:edwards25519 --id 01 | grep 'never extractable'
 
-ssh-agent -D -a "$SSH_AUTH_SOCK" >agent.log &
+ssh-agent -D -a "$AGENT" >agent.log &
 agent=$!
 trap 'kill "$agent"; rm -r "$sockets"; exit 1' ERR
-eventually test -S "$SSH_AUTH_SOCK"
+eventually test -S "$AGENT"
 
 cp alice/genesis.json .
 ADDRESS=$(address alice)

@@ -6,14 +6,14 @@ before=$(id --home alice)
 stop alice
 
 sockets=$(mktemp -d) # the path of a socket must be short
-export SSH_AUTH_SOCK=$sockets/agent
-ssh-agent -D -a "$SSH_AUTH_SOCK" >agent.log &
+AGENT=$sockets/agent
+ssh-agent -D -a "$AGENT" >agent.log &
 agent=$!
 trap 'kill "$agent"; rm -r "$sockets"; exit 1' ERR
-eventually test -S "$SSH_AUTH_SOCK"
+eventually test -S "$AGENT"
 
-export GRAPEVINE_ALONE=true
 run docs/keys.md#moving-an-existing-key 1
+peer start --home alice --alone --key-agent "$AGENT"
 ready alice
 [[ $(id --home alice) == "$before" && $(<alice/identity.key) == ssh-ed25519* ]]
 

@@ -180,3 +180,47 @@ func TestOldestListsTheFirstTransactionsOfEachSource(t *testing.T) {
 		t.Errorf("the inventory is %x, want %x", got, want)
 	}
 }
+
+func TestOldestHasTheSameTransactionsWithAndWithoutTurns(t *testing.T) {
+	p := mustOpen(t, Config{})
+	settled, young := run(1, 5), run(2, 5)
+	p.Offer(t0, settled)
+	p.Offer(t0.Add(time.Second), young)
+
+	for limit := range len(settled) + 2 {
+		var want []uint64
+		for _, tx := range settled[:min(limit, len(settled))] {
+			want = append(want, testKey.Sum64(tx.ID()))
+		}
+		slices.Sort(want)
+		if got := p.Oldest(testKey, t0, limit); !slices.Equal(got, want) {
+			t.Errorf("limit %d: the inventory is %x, want %x", limit, got, want)
+		}
+	}
+}
+
+func TestOldestDoesNotAllocateForEachTransaction(t *testing.T) {
+	const count = 500
+	p := mustOpen(t, Config{})
+	p.Offer(t0, run(1, count))
+
+	if n := testing.AllocsPerRun(3, func() { p.Oldest(testKey, t0, count) }); n > count/10 {
+		t.Errorf("an inventory of %d transactions takes %.0f allocations", count, n)
+	}
+}
+
+func TestUnknownSearchesEarlierBlocksUntilItHasFoundAll(t *testing.T) {
+	p := mustOpen(t, Config{})
+	earlier, later, available := run(1, 3), run(2, 3), run(3, 3)
+	p.Committed(t0, 1, earlier)
+	p.Committed(t0, 2, later)
+	p.Offer(t0, available)
+
+	var hashes []uint64
+	for _, tx := range []*block.Tx{earlier[0], later[2], available[0]} {
+		hashes = append(hashes, testKey.Sum64(tx.ID()))
+	}
+	if got := p.Unknown(testKey, hashes); len(got) > 0 {
+		t.Errorf("%x are unknown", got)
+	}
+}

@@ -101,7 +101,7 @@ func openDir(dir string, rules *chain.Rules, logger *slog.Logger) (*badgerStore,
 	}
 	s := &badgerStore{dir: dir, recovery: recovery, unverified: unverified, release: releaseNothing, log: newBadgerLog(logger),
 		commitTxn: (*badger.Txn).Commit, syncDir: durable.SyncDir, freeSpace: freeSpace}
-	if err = s.settleTables(); err == nil {
+	if err = s.settleTables(rules.Limits); err == nil {
 		err = s.openDB(rules.Limits)
 	}
 	if err != nil {

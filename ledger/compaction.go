@@ -138,12 +138,17 @@ func (s *badgerStore) droppedTable() error {
 }
 
 // settleTables leaves only the tables that Badger is to open. So the remains of a compaction do not count against the free space.
-func (s *badgerStore) settleTables() error {
+func (s *badgerStore) settleTables(l block.Limits) error {
 	if err := s.undoUnfinished(); err != nil {
 		return err
 	}
-	if err := badgerfiles.RemoveUnlistedTables(s.dir); err != nil {
+
+	removed, err := badgerfiles.RemoveUnlistedTables(s.dir)
+	if err != nil {
 		return fmt.Errorf("deleting unfinished tables of ledger %s: %w", s.dir, err)
+	}
+	if needed := commitSpace(l) + 2*reserveStep; removed > 0 && s.checkFree(needed) != nil {
+		awaitFreed(s.dir, needed)
 	}
 	return nil
 }

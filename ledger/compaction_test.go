@@ -248,6 +248,9 @@ func TestCommitNeedsFreeInodes(t *testing.T) {
 	limitInodes(t, disk, 100)
 	c.append(l, c.next(1, 10))
 	limitInodes(t, disk, 60)
+	if free, needed, err := DiskSpace(dir, c.genesis.BlockLimits()); err != nil || free >= needed {
+		t.Errorf("DiskSpace gives no notice: %d bytes are free, and %d needed: %v", free, needed, err)
+	}
 	next := c.next(1, 10)
 	if err := l.Append(next); !errors.Is(err, errNoSpace) || !strings.Contains(err.Error(), "inodes are free below "+dir) {
 		t.Errorf("error is %v", err)

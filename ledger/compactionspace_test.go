@@ -155,3 +155,27 @@ func TestLargeCommitsPreventMergesOfLevelZero(t *testing.T) {
 		t.Errorf("Badger may merge %d tables", atRisk)
 	}
 }
+
+// Btrfs frees the space of deleted tables only when it is synced.
+func TestLargeUnfinishedTablesMakeRoomOnBtrfs(t *testing.T) {
+	parent, inside := inOwnNamespace(t)
+	if !inside {
+		return
+	}
+	v, image := loopVolume{t: t, dir: parent}, filepath.Join(t.TempDir(), "image")
+	v.run("truncate", "-s", "320M", image)
+	v.run("mkfs.btrfs", "-q", image)
+	v.run("mount", "-o", "loop", image, v.dir)
+	defer v.run("umount", "--lazy", v.dir)
+
+	dir := filepath.Join(v.dir, "ledger")
+	c := writeTables(t, dir, 1, 2)
+	testkit.NoError(t, os.WriteFile(filepath.Join(dir, "000009.sst"), make([]byte, 96<<20), 0o600))
+	v.run("sync", "-f", v.dir)
+	fillDisk(t, v.dir, 25<<20)
+	v.run("sync", "-f", v.dir)
+
+	l := c.open(dir)
+	c.append(l, c.next(1, 10))
+	testkit.NoError(t, l.Close())
+}

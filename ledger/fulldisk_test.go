@@ -40,6 +40,9 @@ func inOwnNamespace(t *testing.T) (dir string, inside bool) {
 		t.Skip("no mount namespaces here")
 	}
 	out, err := cmd.CombinedOutput()
+	if err == nil && strings.Contains(string(out), "--- SKIP") {
+		t.Skipf("a part is skipped in the namespace:\n%s", out)
+	}
 	if err != nil || !strings.Contains(string(out), "--- PASS") {
 		t.Errorf("%v:\n%s", err, out)
 	}

@@ -85,6 +85,6 @@ func (g *diskGuard) warnIfFull(r *request) {
 
 	g.warning.Do(func() {
 		g.journal.log.Warn("the disk is nearly full, so transactions are refused", "journal", g.journal.dir,
-			"remedy", "make room on the volume, or limit the ledger with the setting keep")
+			"remedy", "make room on the volume (see df and df -i), or limit the ledger with the setting keep")
 	})
 }

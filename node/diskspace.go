@@ -83,7 +83,7 @@ func (s *spaceNotice) observe(room int64) {
 
 	s.warnedAt = room
 	s.log.Warn("the disk is filling up, and the peer exits when it is full", "dir", s.dir, "room_mib", room>>20,
-		"remedy", "make room on the volume, or limit the ledger with the setting keep")
+		"remedy", "make room on the volume (see df and df -i), or limit the ledger with the setting keep")
 }
 
 // removeFailedCopies deletes the large files that a crash or an earlier release has left unfinished. They may have filled the disk, so

@@ -66,7 +66,7 @@ func (all *Lines) addSnapshotSpace(dir string, room uint64, size int64) {
 	}
 }
 
-const makeRoom = "make room on the volume, or limit the ledger with the setting keep"
+const makeRoom = "make room on the volume (see df and df -i), or limit the ledger with the setting keep"
 
 func (all *Lines) addSpace(dir string, free, needed uint64) {
 	result := fmt.Sprintf("%d MiB are free, and the peer stops below %d", free>>20, needed>>20)

@@ -66,20 +66,20 @@ func listedTables(dir string, closed bool) (listed, unlisted []uint64, err error
 
 // RemoveUnlistedTables deletes the tables that the manifest does not list, as badger.Open would. They are the remains of a flush or a
 // compaction, and may have filled the disk. OpenTables must have accepted the directory, and a compaction that is to be undone must
-// have left the manifest: its inputs are unlisted until then.
-func RemoveUnlistedTables(dir string) error {
+// have left the manifest: its inputs are unlisted until then. The result is the number of tables.
+func RemoveUnlistedTables(dir string) (int, error) {
 	f, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return 0, nil
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer f.Close()
 
 	m, _, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(dir).WithLogger(nil))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	unlisted, err := unlistedTables(dir, m)
 	for _, id := range unlisted {
@@ -88,7 +88,7 @@ func RemoveUnlistedTables(dir string) error {
 			err = errors.Join(err, diskwatch.Remove(path))
 		}
 	}
-	return err
+	return len(unlisted), err
 }
 
 // unlistedTables returns the numbers of the tables in a directory that a manifest lacks.

@@ -60,6 +60,7 @@ func shareMemory(cmd *cobra.Command) {
 	}
 
 	if slices.Contains(codingCommands, cmd.CommandPath()) {
+		memory.YieldToOthers()
 		rstable.Prepare() // before the command needs memory of its own
 	}
 	setSoftLimit(int64(commandShare()))

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	stdnet "net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -11,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
@@ -164,4 +166,21 @@ func TestLargeCommandsLeaveRoomForAPeer(t *testing.T) {
 	run("", "ledger", "import", "archive", "--home", "new")
 
 	wantTexts(t, run(lines, "tx", "submit", "-", "--key", "key", "--api", n.api), "1200 accepted")
+}
+
+// A peer with a full pool may leave too little for a command. The kernel then has to end the command.
+func TestLargeCommandYieldsToThePeer(t *testing.T) {
+	silent := testkit.Must(stdnet.ListenTCP("tcp", &stdnet.TCPAddr{IP: stdnet.IPv4(127, 0, 0, 1)}))
+	defer silent.Close()
+	silent.SetDeadline(time.Now().Add(testkit.Deadline()))
+
+	cmd := peerInGroup(t, memoryGroup(t, 256<<20), "ledger", "verify", "--api", silent.Addr().String())
+	testkit.NoError(t, cmd.Start())
+	defer func() { cmd.Process.Kill(); cmd.Wait() }()
+	request := testkit.Must(silent.Accept())
+	defer request.Close()
+
+	if score := clitest.Read(t, fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid)); score != "1000\n" {
+		t.Errorf("the command's oom_score_adj is %s", score)
+	}
 }

@@ -116,7 +116,8 @@ Usage: scripts/soak.sh --long
   --scenarios   instead of a load: the scenarios crash (20 peers) and crowd (10), with
                 real peers
   --simulate N  instead of a testnet: N random scenarios (default 4000) in the event
-                world, others than those of scripts/test.sh, and the built-in scenarios
+                world, others than those of scripts/test.sh, and N/10 drawn networks with
+                transactions, all with checks of the cores' invariants. Then the built-in scenarios
   --loads       instead of a testnet: every scenario of testnet/bench/load, every built-in one of
                 up to 200 peers, and every case of rejoining and of capacity, on five seeds
                 each. TESTS is a pattern of go test -run, such as LoadScenarios/cut-wide
@@ -223,6 +224,7 @@ simulate() {
 	(($# < 2)) || die "--simulate wants nothing after the number, not $2"
 	[[ $count =~ ^[1-9][0-9]*$ ]] || die "--simulate wants how many scenarios, not $count"
 	GRAPEVINE_SIM_SEEDS=1001-$((1000 + count)) go test -count=1 -v -run '^TestLargeRandomScenarios$' -timeout 24h ./testnet/scenario &&
+		go test -count=1 -v -run '^TestLargeDrawnNetworksKeepTheInvariants$' -timeout 24h ./cmd/lab/internal/survey -networks $((count / 40 + 1)) &&
 		exec go test -count=1 -v -run '^TestSoakLibraryKeepsItsBounds$' -timeout 24h ./testnet/events
 }
 

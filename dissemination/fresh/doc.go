@@ -7,7 +7,7 @@
 //
 // Begin with push.go, the push to random neighbours, and pull.go, the periodic pull of digests.
 //
-// Invariants:
+// Invariants (invariants.go has those of the state):
 //
 //   - A block's announcement is relayed at most once (infect and die), and at most once along its tree, after the driver has
 //     verified its header.

@@ -24,7 +24,7 @@
 // own state, which share a view of the neighbours and blocks: a sender with its meshRelays and a pacer for this peer's
 // own blocks, a requester for missing leaves, and a forest for each root of stripes.
 //
-// Invariants:
+// Invariants (invariants.go has those of the state):
 //
 //   - A peer relays a leaf once. In a full mesh, it relays the leaves that the producer has sent to it as a relay. In
 //     stripes, it relays every leaf that is new. No sender makes it upload more than a few bodies (share.go).

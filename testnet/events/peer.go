@@ -161,6 +161,7 @@ func (p *peer) applyEffects(w *world) {
 		}
 	}
 	p.setTimer(w)
+	w.checker.afterEvent(w, p)
 }
 
 // setTimer makes the peer's timer fire when a core is next due, unless it fires earlier anyway.

@@ -4,7 +4,11 @@ import (
 	"os"
 	"testing"
 
+	"grapevine/internal/hooks/invariants"
 	"grapevine/internal/test/testkit"
 )
 
-func TestMain(m *testing.M) { os.Exit(testkit.Run(m)) }
+func TestMain(m *testing.M) {
+	invariants.Enabled = true
+	os.Exit(testkit.Run(m))
+}

@@ -22,6 +22,7 @@ func (e *Engine) BodyMismatched(now time.Time, id block.ID) {
 	e.stats.Mismatches++
 	b.setStage(FetchingIDs)
 	b.request, b.lateRequests, b.fullIDs = nil, nil, nil
+	b.awaitsPool = false // the request for the IDs clears retryAt, which would have ended the wait
 	e.fetcher.proceed(now, b)
 }
 

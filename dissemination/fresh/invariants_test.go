@@ -3,7 +3,10 @@ package fresh
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"grapevine/block"
+	"grapevine/dissemination/effect"
 	"grapevine/internal/hooks/invariants"
 	"grapevine/internal/test/testkit"
 )
@@ -32,4 +35,20 @@ func TestCorruptStateBreaksAnInvariant(t *testing.T) {
 			t.Errorf("the error is %v, want one that names %s", err, name)
 		}
 	}
+}
+
+// A block waits for slices, and one of them brings a transaction whose short ID collides.
+func TestCollisionEndsTheWaitForSlices(t *testing.T) {
+	e := engine("a")
+	e.SetSliceWait(func(time.Time) time.Duration { return time.Second })
+	hear(e, at(0), "a", ann(1, 1, 2))
+	want(t, e)
+	e.MatchLate(at(1), func(block.ID, []uint32) PoolSize { return lacking() })
+	want(t, e, effect.Assemble{Block: blockID(1)})
+
+	e.BodyMismatched(at(2), blockID(1))
+	want(t, e, fetched("a", 1, 1, 500*time.Millisecond))
+	e.FullIDsVerified(at(3), blockID(1), lacking(2))
+	testkit.NoError(t, invariants.Fresh(e))
+	want(t, e, fetched("a", 1, 2, 500*time.Millisecond, 2))
 }

@@ -13,9 +13,6 @@ import (
 // deleted as a whole, so the record may outlast the commit.
 const copiesOnDisk = 2
 
-// ampleRoom is far more than a peer writes while a batch waits for the journal. With less room, each request reads the disk itself.
-const ampleRoom = 1 << 30
-
 var errNoDisk = fmt.Errorf("%w: this peer's disk is too full to store and commit more transactions", ErrBusy)
 
 // diskGuard tells each request how much room the disk has for it.
@@ -32,36 +29,11 @@ func (g *diskGuard) newRequest() *request {
 		return r
 	}
 
-	reading := g.read()
-	r.diskRoom, r.flushed = reading.room, reading.flushed
+	g.journal.mu.Lock()
+	r.flushed = g.journal.flushed
+	g.journal.mu.Unlock()
+	r.diskRoom = g.room()
 	return r
-}
-
-// diskReading is the room on the disk at some time.
-type diskReading struct {
-	room    int64
-	flushed int64 // journal.flushed just before
-}
-
-// read returns the room for a request. The requests of one batch wait for the same write, so they share a reading if the room is ample.
-func (g *diskGuard) read() diskReading {
-	j := g.journal
-	j.mu.Lock()
-	b := j.next
-	shared := b.disk
-	canShare := b.hasLeader && shared.room >= ampleRoom // a batch without a leader may be of any age
-	reading := diskReading{flushed: j.flushed}
-	j.mu.Unlock()
-	if canShare {
-		return shared
-	}
-
-	reading.room = g.room()
-
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	b.disk = reading
-	return reading
 }
 
 // deductClaims leaves a request the room that remains when all admitted transactions are in the journal and in the ledger. The caller

@@ -196,36 +196,3 @@ func TestCompactionDoesNotCopyASegmentThatWasNotSplit(t *testing.T) {
 		t.Errorf("compaction has taken %d bytes", extra)
 	}
 }
-
-func TestRequestsOfABatchShareAReadingOnlyIfTheRoomIsAmple(t *testing.T) {
-	const requests = 5
-	for room, want := range map[int64]int{ampleRoom: 1, ampleRoom - 1: requests} {
-		readings := 0
-		p := mustOpen(t, Config{Journal: t.TempDir(), DiskRoom: func() int64 {
-			readings++
-			return room
-		}})
-
-		readings = 0
-		for i := range uint64(requests) {
-			p.reserve(t0, []*block.Tx{newTx('a', i, 100, 0)}, make([]Verdict, 1), false)
-		}
-		if readings != want {
-			t.Errorf("with room for %d bytes the disk was read %d times, want %d", room, readings, want)
-		}
-	}
-}
-
-func TestNextBatchNoticesADiskThatHasFilledUp(t *testing.T) {
-	v := &volume{dir: t.TempDir(), size: 2 * ampleRoom}
-	p := v.open(t, smallSegment)
-	first := newTx('a', 0, 100, 0)
-	mustSubmit(t, p, t0, first)
-	wantAll(t, testkit.Must(p.Submit(t0, []*block.Tx{first})), Duplicate) // it reads the disk, and joins no batch
-
-	v.ledger = v.size
-	verdict := testkit.Must(p.Submit(t0, []*block.Tx{newTx('a', 1, 100, 0)}))[0]
-	if !errors.Is(verdict.Err, errNoDisk) {
-		t.Errorf("the verdict is %v, want busy because of the disk", verdict)
-	}
-}

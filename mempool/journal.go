@@ -52,8 +52,6 @@ type segment struct {
 
 // batch has records that one sync makes durable together.
 type batch struct {
-	disk diskReading // guarded by journal.mu; see diskGuard.read
-
 	buf       []byte        // the encoded records; guarded by journal.mu until the leader writes the batch
 	last      int           // offset of the last record in buf; guarded in the same way
 	hasLeader bool          // the first caller has joined; guarded by journal.mu

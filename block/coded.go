@@ -140,7 +140,9 @@ func (h *Header) DecodeList(raw []byte) (List, error) {
 	total := uint64(0)
 	for last := uint64(0); len(rest) > 0; {
 		n, size, left, ok := nextRun(rest)
-		if !ok || n == 0 || n > uint64(int(h.TxCount)-len(l.Sizes)) || size < TxOverhead || size == last {
+		isValidCount := n > 0 && n <= uint64(int(h.TxCount)-len(l.Sizes))
+		isValidSize := size >= TxOverhead && size != last
+		if !ok || !isValidCount || !isValidSize {
 			return List{}, fmt.Errorf("%w list: bad sizes after transaction %d", ErrMalformed, len(l.Sizes))
 		}
 		for range n {
@@ -162,7 +164,8 @@ func (h *Header) DecodeList(raw []byte) (List, error) {
 func nextRun(b []byte) (n, size uint64, rest []byte, ok bool) {
 	for _, v := range []*uint64{&n, &size} {
 		x, used := binary.Uvarint(b)
-		if used <= 0 || used > 1 && b[used-1] == 0 || x > math.MaxUint32 {
+		isPadded := used > 1 && b[used-1] == 0
+		if used <= 0 || isPadded || x > math.MaxUint32 {
 			return 0, 0, nil, false
 		}
 		*v, b = x, b[used:]

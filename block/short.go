@@ -68,7 +68,9 @@ func (h *Header) CheckList(list []byte) error {
 	if len(list) != h.ListBytes() {
 		return fmt.Errorf("%w: %d bytes for %d transactions, want %d", ErrList, len(list), h.TxCount, h.ListBytes())
 	}
-	if h.Coding == 0 && ShortListHash(list) != h.ShortHash || h.Coding != 0 && coding.New(h.ListGeometry(), list).Root() != h.ShortHash {
+	hashDiffers := h.Coding == 0 && ShortListHash(list) != h.ShortHash
+	rootDiffers := h.Coding != 0 && coding.New(h.ListGeometry(), list).Root() != h.ShortHash
+	if hashDiffers || rootDiffers {
 		return fmt.Errorf("%w: not the one that the header commits to", ErrList)
 	}
 	return nil

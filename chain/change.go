@@ -96,9 +96,9 @@ const (
 
 const changeVersion = 1
 
-func (a Action) hasKey() bool { return a >= AddMember && a <= RemoveWriter || a == RenewOrderer }
+func (a Action) hasKey() bool { return (a >= AddMember && a <= RemoveWriter) || a == RenewOrderer }
 func (a Action) hasValue() bool {
-	return a >= SetAdmission && a <= SetMinBlockInterval || a == RenewOrderer
+	return (a >= SetAdmission && a <= SetMinBlockInterval) || a == RenewOrderer
 }
 
 // maxValue returns the greatest value that a step with the action may have.

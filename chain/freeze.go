@@ -127,7 +127,10 @@ func (f *Frozen) IsBehind(other *Frozen) bool {
 	if f.SignedHeight != other.SignedHeight {
 		return f.SignedHeight < other.SignedHeight
 	}
-	return f.Term < other.Term || f.Term == other.Term && f.Index < other.Index
+	if f.Term != other.Term {
+		return f.Term < other.Term
+	}
+	return f.Index < other.Index
 }
 
 // CanSeal reports whether orderers could still seal a block after some of them have been frozen.

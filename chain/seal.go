@@ -79,7 +79,8 @@ func (r *Rules) CheckSealed(b *block.Block, s *block.Seal, verified Verified) (*
 
 // mayProduce reports whether the owner of a key may have produced a block. The seal may be nil, and need not be verified.
 func (r *Rules) mayProduce(h *block.Header, s *block.Seal) bool {
-	return r.IsOrderer(h.Producer) || s != nil && s.Kind == block.SealByAdministrators && r.IsRecovery(h)
+	isByAdministrators := s != nil && s.Kind == block.SealByAdministrators
+	return r.IsOrderer(h.Producer) || (isByAdministrators && r.IsRecovery(h))
 }
 
 // WithSeal verifies a seal, and returns the block with it.

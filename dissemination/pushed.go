@@ -8,8 +8,7 @@ import (
 )
 
 const (
-	// fullGroup is the number of transactions at which a group is full. With 100 senders, a signature takes 15 µs in a group of 100
-	// transactions, 9 µs in one of 300, and 7.5 µs in one of 1,000 (measured).
+	// fullGroup is the number of transactions at which a group is full. Larger groups hardly lower the cost of a signature.
 	fullGroup = 1000
 	// pausePerTx and bulkPause make groups nearly full under a heavy load.
 	pausePerTx = 200 * time.Microsecond

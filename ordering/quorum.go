@@ -132,7 +132,7 @@ type answers struct {
 func countAnswers(others []Member, height uint64, partialMesh bool) answers {
 	a := answers{connected: 1, expected: 1, expectedReachable: 1}
 	for _, m := range others {
-		reachable := m.Answer || partialMesh && m.Reported
+		reachable := m.Answer || (partialMesh && m.Reported)
 		if m.Answer {
 			a.connected++
 		}
@@ -314,7 +314,7 @@ func respondentHeights(members []Member) (heights []uint64) {
 // identities of one attacker.
 func respondents(members []Member) []Member {
 	onlyNamed := slices.ContainsFunc(members, func(m Member) bool { return m.Answer && m.Named })
-	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.Answer || onlyNamed && !m.Named })
+	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.Answer || (onlyNamed && !m.Named) })
 }
 
 // highestClaim returns the greatest height that one of the members has reported.

@@ -48,7 +48,7 @@ func (e *Engine) restartWait(now time.Time) {
 }
 
 // FetchGap ends the wait for push and pull, which cannot deliver the next block, so that Tick is due. After a restart of the only orderer,
-// its last block would otherwise hold up all later ones for gapTimeout (testnet/bench/rules/sparse-restart.toml).
+// its last block would otherwise hold up all later ones for gapTimeout.
 func (e *Engine) FetchGap(now time.Time) { e.restartWait(now.Add(-gapTimeout)) }
 
 // isProgressing reports whether push and pull have been fast enough for gapTimeout.

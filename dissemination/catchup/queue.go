@@ -10,15 +10,15 @@ import (
 )
 
 // If many members return together, and each asks all orderers, the ranges crowd the votes and transactions out of every orderer's
-// uplink (the scenario six-behind). So while the chain is busy they queue for the orderers, in the order of their IDs. Meanwhile they ask
+// uplink. So while the chain is busy they queue for the orderers, in the order of their IDs. Meanwhile they ask
 // other members, such as those that have had their turn.
 //
-// A neighbour may never catch up, because its link is narrow (two-slow-members) or it reaches no orderer (gateway-restarts). So a member
+// A neighbour may never catch up, because its link is narrow or it reaches no orderer. So a member
 // polls the heights at the head of the queue, and waits only until the head has lost gapTimeout on the chain. It cannot demand a gain:
 // while several ranges arrive side by side, only the lowest one raises the height.
 
 const (
-	// servedTogether is how many members have their turn at once. With one, six members take a third longer (measured).
+	// servedTogether is how many members have their turn at once. A single one leaves the orderers' uplinks idle.
 	servedTogether = 2
 	// maxQueueing bounds the wait, since the heights of the others are claims.
 	maxQueueing = 30 * time.Second
@@ -80,13 +80,14 @@ func (q *queue) update(now time.Time, e *Engine, best uint64) {
 		q.pollHead(now, e, head)
 	}
 
-	if end := deadline.Earliest(q.endOfWait(), limit); now.Before(end) {
+	headStallsAt := q.endOfWait()
+	if end := deadline.Earliest(headStallsAt, limit); now.Before(end) {
 		q.until = end
 	}
 }
 
 // endOfWait returns when the wait ends if there is no further poll. Only new blocks cause polls, and a short standstill, such as a change of
-// the leader, must not release a queue that moves. That would double the refusals of testnet/bench/rules/queue-and-new-leader.toml.
+// the leader, must not release a queue that moves.
 func (q *queue) endOfWait() time.Time {
 	if q.hasMoved && q.last.at.Before(q.patience) {
 		return q.last.at.Add(gapTimeout)

@@ -7,7 +7,6 @@ import "time"
 
 // SetAwaited sets the function that reports whether the block at a height waits for transactions that are on their way.
 // Such a block is not requested, so the wait must be bounded.
-// Without this function, half of the runs of testnet/bench/rules/awaited-slices.toml have over twice the median latency.
 func (e *Engine) SetAwaited(isAwaited func(now time.Time, height uint64) bool) {
 	e.isAwaited = isAwaited
 }
@@ -21,7 +20,9 @@ func (e *Engine) Brings(height uint64) bool {
 
 	isWellBehind := e.standing.chain > e.tip+smallGap
 	hasHeight := func(r *request) bool {
-		return (r.isSole || isWellBehind) && !r.snapshot && r.next <= height && height <= r.to
+		isTrusted := r.isSole || isWellBehind
+		isInRange := r.next <= height && height <= r.to
+		return isTrusted && !r.snapshot && isInRange
 	}
 	return len(e.peers.openRequests(hasHeight)) > 0
 }

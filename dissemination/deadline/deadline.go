@@ -12,7 +12,7 @@ func Due(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
 // Earliest returns the earliest deadline, or the zero time if all deadlines mean never.
 func Earliest(deadlines ...time.Time) (first time.Time) {
 	for _, at := range deadlines {
-		if first.IsZero() || !at.IsZero() && at.Before(first) {
+		if first.IsZero() || (!at.IsZero() && at.Before(first)) {
 			first = at
 		}
 	}

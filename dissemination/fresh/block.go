@@ -54,7 +54,9 @@ type source struct {
 // isStalled reports whether transactions are missing, and no request for them is under way because all sources have
 // failed or are disconnected.
 func (b *entry) isStalled() bool {
-	return (b.stage == Gathering || b.stage == FetchingIDs) && b.request == nil && !b.asShards && !b.awaitsPool
+	lacksTxs := b.stage == Gathering || b.stage == FetchingIDs
+	expectsTxs := b.request != nil || b.asShards || b.awaitsPool
+	return lacksTxs && !expectsTxs
 }
 
 // awaitsLateAnswer reports whether any source may still send a late answer. Until then, only periodic pulls look for

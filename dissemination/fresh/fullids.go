@@ -16,7 +16,7 @@ import (
 // match the header, or exceeds its size.
 func (e *Engine) BodyMismatched(now time.Time, id block.ID) {
 	b := e.blocks[id]
-	if b == nil || b.stage != Verifying && b.stage != Gathering {
+	if b == nil || (b.stage != Verifying && b.stage != Gathering) {
 		return
 	}
 	e.stats.Mismatches++
@@ -58,7 +58,7 @@ func (e *Engine) FullIDsForged(now time.Time, from wire.PeerID, requestID uint32
 // has, from the pool or from earlier answers.
 func (e *Engine) FullIDsVerified(now time.Time, id block.ID, poolSize PoolSize) {
 	b := e.blocks[id]
-	if b == nil || b.stage != Gathering && b.stage != FetchingIDs {
+	if b == nil || (b.stage != Gathering && b.stage != FetchingIDs) {
 		return
 	}
 	b.setStage(Gathering)

@@ -17,16 +17,15 @@ import (
 // tree has missed fetches the transactions, and relays the announcement as usual.
 const (
 	// maxFloodedBytes is the size of the prefilled transactions up to which an announcement goes to random neighbours.
-	// It is about that of the rest of the announcement. With 60 peers in five regions and 4 transactions a second, a tree
-	// would need a fifth of the bytes, but take 45 % longer.
+	// It is about that of the rest of the announcement. A tree would save bytes, but take more hops.
 	maxFloodedBytes = 512
 	// The lazy push waits for lazyHops times the latency of a link, and for lazyMargin. By then the tree has reached
-	// most peers. Without the margin, 50 peers with links of 2 ms receive more than twice the bytes.
+	// most peers. On short links, processing and queues take longer than the hops, which the margin covers.
 	lazyHops   = 3
 	lazyMargin = 30 * time.Millisecond
 	// lazyFanout is the number of random receivers of the lazy push, besides those in a second tree, if the last block
 	// was pushed less than tuning.StreamGap ago. The next block then probably reveals a gap soon. Otherwise there are as many
-	// receivers as usual. With so many in a stream, 60 peers at 40 transactions a second receive more than twice the bytes.
+	// receivers as usual.
 	lazyFanout = 1
 )
 

@@ -29,7 +29,7 @@ func fromPool(count int, poolSize PoolSize) txSet {
 
 // contains reports whether the set contains the transaction at an index.
 func (s *txSet) contains(i uint32) bool {
-	return s.missingCount == 0 || int(i) < s.count && s.has[i/64]>>(i%64)&1 != 0
+	return s.missingCount == 0 || (int(i) < s.count && s.has[i/64]>>(i%64)&1 != 0)
 }
 
 // add adds the transaction at an index, and reports whether it was missing.

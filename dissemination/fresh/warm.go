@@ -21,7 +21,7 @@ const (
 	// maxRiskedBytes is what the peers may request together if a claim is false, and no pool has the transactions: a quarter of a second.
 	maxRiskedBytes = tuning.UplinkRate / 4
 	// The producer stops relying on the mempools if an orderer lacks transactions twice within waryBlocks blocks. A single
-	// miss may be a lost packet. If the producer reacted to it, the scenario txs-bft-loss would exceed its latency or bandwidth bound.
+	// miss may be a lost packet.
 	waryBlocks = 8
 )
 
@@ -102,9 +102,10 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 		isTooLarge := copies > maxRiskedBytes || (e.orderers.NeedSeal && copies > maxListedBytes)
 
 		// A transaction that was neither broadcast nor relayed as slices may be missing from other mempools, so it travels with the block.
-		// Otherwise peers wait for it in vain, and the median latency of testnet/bench/rules/slowed-gateway.toml is 50 % higher.
+		// Otherwise peers wait for it in vain.
 		isStray := network.Sliced && !t.Pushed
-		t.isDoubted = !t.Sliced && (isTooLarge || isStray || (d.Coded() && e.doubtsPools(d)))
+		followsMiss := d.Coded() && e.doubtsPools(d)
+		t.isDoubted = !t.Sliced && (isTooLarge || isStray || followsMiss)
 
 		hasArrived := t.Sliced || (t.Pushed && now.Add(trip).Sub(t.Arrived) >= minAge)
 		t.isPooled = hasArrived && !t.Routed && !t.isDoubted
@@ -125,12 +126,23 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	savesTime := bytes <= min(int(trip.Seconds()*tuning.UplinkRate), maxListedBytes)
 	risksLittle := d.BodyBytes*len(e.peers) <= maxRiskedBytes
 	isShort := fitsPrefill && savesTime && risksLittle
+	isMostlyPooled := 2*pooled > len(proposed)
 
-	isNew := e.blocks[d.ID] == nil // a block that is sent again goes as shards, which need no pools
-	if !d.Coded() || !isShort || !isNew || 2*pooled <= len(proposed) || d.Height < e.listing.resume || e.cfg.Fanout > 0 || e.cfg.Mode == PullOnly {
-		return d.Coded()
+	switch {
+	case !d.Coded():
+		return false
+	case e.cfg.Fanout > 0, e.cfg.Mode == PullOnly: // the ID list would not be pushed to every peer
+		return true
+	case e.blocks[d.ID] != nil: // a block that is sent again must not depend on the pools
+		return true
+	case d.Height < e.listing.resume: // the last ID list caused too many requests
+		return true
+	case !isShort, !isMostlyPooled:
+		return true
 	}
-	e.listing.height, e.listing.served = d.Height, e.stats.Served
+
+	e.listing.height = d.Height
+	e.listing.served = e.stats.Served
 	return false
 }
 
@@ -152,5 +164,7 @@ func (e *Engine) ReplacesShards(from wire.PeerID, m *message.Announce) bool {
 	if b == nil || !b.asShards || b.complete() || !m.HasIDList {
 		return false
 	}
-	return from == e.orderers.Peers[b.block.Signer] || b.isOverdue && m.Complete && e.orderers.Has(from)
+	isFromSigner := from == e.orderers.Peers[b.block.Signer]
+	answersPull := b.isOverdue && m.Complete && e.orderers.Has(from)
+	return isFromSigner || answersPull
 }

@@ -226,7 +226,8 @@ func decodeAnnounce(m *pb.Announce, l block.Limits) (Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(txs) != len(indexes) || len(indexes) > 0 && indexes[len(indexes)-1] >= h.TxCount { // the last index is the greatest
+	exceedsBlock := len(indexes) > 0 && indexes[len(indexes)-1] >= h.TxCount // the last index is the greatest
+	if len(txs) != len(indexes) || exceedsBlock {
 		return nil, malformed("%d prefilled transactions at %d indexes of %d", len(txs), len(indexes), h.TxCount)
 	}
 	nodes, err := unpackIDs[coding.Hash](m.MerkleCap)
@@ -312,8 +313,9 @@ func decodeFetchReply(m *pb.FetchReply, l block.Limits) (Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	mixed := len(ids) > 0 && len(indexes) > 0 || m.Refused && len(ids)+len(indexes) > 0
-	if len(txs) != len(indexes) || mixed || int(m.IdsFrom)+len(ids) > l.MaxBlockTxs {
+	hasBoth := len(ids) > 0 && len(indexes) > 0
+	refusesWithContent := m.Refused && len(ids)+len(indexes) > 0
+	if len(txs) != len(indexes) || hasBoth || refusesWithContent || int(m.IdsFrom)+len(ids) > l.MaxBlockTxs {
 		return nil, malformed("a reply with %d transactions at %d indexes and %d IDs from index %d", len(txs), len(indexes), len(ids), m.IdsFrom)
 	}
 	return &FetchReply{
@@ -327,7 +329,7 @@ func decodeShards(m *pb.Shards, _ block.Limits) (Message, error) {
 		return nil, err
 	}
 	isRefusal := len(m.Data) == 0
-	if m.Leaves == 0 || m.First+m.Leaves > maxLeaves || isRefusal && len(proof) > 0 {
+	if m.Leaves == 0 || m.First+m.Leaves > maxLeaves || (isRefusal && len(proof) > 0) {
 		return nil, malformed("%d bytes for %d leaves from leaf %d on, with a proof of %d hashes", len(m.Data), m.Leaves, m.First, len(proof))
 	}
 	return &Shards{

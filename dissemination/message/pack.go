@@ -30,7 +30,8 @@ func unpackIndexes(b []byte, limit int) ([]uint32, error) {
 	r := reader{b: b}
 	for len(r.b) > 0 {
 		difference := r.number(uint64(limit))
-		if r.malformed || difference == 0 && len(out) > 0 {
+		isRepeated := difference == 0 && len(out) > 0
+		if r.malformed || isRepeated {
 			return nil, malformed("indexes that are not ascending")
 		}
 		if last += difference; last >= uint64(limit) {

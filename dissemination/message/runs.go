@@ -32,7 +32,8 @@ func unpackRuns(b []byte) (runs []Run, err error) {
 		if r.malformed {
 			return nil, malformed("a run that no encoder produces")
 		}
-		if count == 0 || gap == 0 && end > 0 || end+gap+count > maxLeaves || len(runs) == MaxRuns {
+		touchesLast := gap == 0 && end > 0
+		if count == 0 || touchesLast || end+gap+count > maxLeaves || len(runs) == MaxRuns {
 			return nil, malformed("a run of %d leaves from leaf %d on, after %d runs", count, end+gap, len(runs))
 		}
 		runs = append(runs, Run{end + gap, count})

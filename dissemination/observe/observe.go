@@ -18,12 +18,8 @@
 //   - An observer uses a neighbour's own reports about the neighbour, and ignores other peers' reports about it.
 //   - Reports contain the latency since the block's time, so that the peers' clocks need not agree.
 //
-// If the network is not a full mesh, each peer forwards a subscription to 12 neighbours. In a simulation of 1,000
-// peers that accept a block every 300 ms, an observer knows 99 % of the arrivals 0.6 s after the acceptance, and all
-// peers together send 0.95 MB in the first ten seconds. If peers forward subscriptions to all neighbours, the observer
-// knows the arrivals after 0.35 s, and the peers send 2.8 MB. If peers forward subscriptions to 6 neighbours, 0.2 % of
-// the arrivals are late or missing. With one report a second instead of four, the observer knows the arrivals after
-// 2.8 s.
+// If the network is not a full mesh, each peer forwards a subscription to 12 neighbours. More would bring the
+// arrivals a little sooner for many more bytes, and fewer would miss some.
 //
 // The core is sans-IO, as package fresh is: one goroutine owns the core and passes the current time to its methods.
 //

@@ -15,7 +15,7 @@ const (
 	// advertiseDelay is how long this peer's changes are gathered before they are advertised.
 	advertiseDelay = 50 * time.Millisecond
 	// refreshDelay is how long changes are gathered for the neighbours that need not act on them (a guess: the trees of a
-	// new network grow in this time). Without it, 50 peers with 2 % loss receive 17 % more bytes in a stream of small blocks.
+	// new network grow in this time). Under packet loss, routes change often, and advertisements would rival the blocks in size.
 	refreshDelay = time.Second
 )
 
@@ -130,5 +130,7 @@ func (f *forest) updateAdvertised(now time.Time) (change news) {
 // may want one of this peer's routes.
 func (l *treeLink) mustBeTold(routes stripeSet) bool {
 	wanted := routes &^ l.routes
-	return l.untold.routes&(l.childIn|wanted) != 0 || l.untold.room && wanted != 0
+	needsRoute := l.untold.routes&(l.childIn|wanted) != 0
+	needsRoom := l.untold.room && wanted != 0
+	return needsRoute || needsRoom
 }

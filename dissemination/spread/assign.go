@@ -9,8 +9,7 @@ import (
 )
 
 // maxNearLeaves is the maximum size of a block's body, in leaves, that travels only along the near stripes. Larger bodies
-// need the uplinks of all relays: with 100 leaves the time is the same either way, and with 400 it is a quarter longer.
-// Along all stripes, a body of 24 KiB takes 30 % longer to reach half of the peers (seacast).
+// need the uplinks of all relays. A small one would only wait for the distant ones.
 const maxNearLeaves = 48
 
 // assignStripes assigns each stripe of which this peer is the root to one neighbour, evenly, and sends each neighbour
@@ -21,7 +20,7 @@ func (f *forest) assignStripes(now time.Time) {
 		latency = lastResortCost
 	}
 	inUse := f.canUse()
-	isRoot := func(t *tree) bool { return inUse && f.isRootOrderer() || t.isStandInRoot() }
+	isRoot := func(t *tree) bool { return (inUse && f.isRootOrderer()) || t.isStandInRoot() }
 	isWorking := func(n *neighbour) bool {
 		isFellow := !f.isShared() && f.orderers.Has(n.id) // the failure of an orderer is the usual reason for another one to lead
 		return !n.relay.silent && n.slowUntil <= f.height() && !isFellow
@@ -59,7 +58,9 @@ func (f *forest) assignStripes(now time.Time) {
 		}
 		if len(t.children) > 0 && !f.link(t.children[0]).lingering.has(i) {
 			n := t.children[0]
-			mayStay := n == best || isReliable(n) && load(n) <= load(best)+1 || isWorking(n) && !isReliable(best)
+			isAsGood := isReliable(n) && load(n) <= load(best)+1
+			hasNoReplacement := isWorking(n) && !isReliable(best)
+			mayStay := n == best || isAsGood || hasNoReplacement
 			if mayStay || !f.releaseRelay(now, i, n) {
 				continue
 			}

@@ -10,8 +10,8 @@ import (
 const (
 	// probeBytes is the size of a burst. One of less than half this size measures mostly the announcements before it.
 	probeBytes = 64 << 10
-	// In stripes few relays get the burst, and their acknowledgements wait behind the shards that they relay. With a burst of probeBytes,
-	// the estimate is up to 30 % too low; with stripesProbeBytes, about 5 %. TestRateRecoversWithFairQueueing needs that.
+	// In stripes few relays get the burst, and their acknowledgements wait behind the shards that they relay. A short
+	// burst would therefore underestimate the rate.
 	stripesProbeBytes = 2 * probeBytes
 )
 
@@ -58,7 +58,6 @@ func (b *burst) estimate(rate float64, sample burstSample) float64 {
 // slope returns how many seconds a batch waits for each byte ahead of it. This is the median slope of all pairs of samples (Theil–Sen
 // estimator), which is robust against lost and late batches. The result is zero if a fifth of the slopes is not positive: then the uplink
 // serves its connections in turn, or the waits depend mostly on the unknown distances of the relays.
-// Without this estimate of the bandwidth, the p99 latency of testnet/bench/rules/narrow-uplink.toml is 39 % higher.
 func (b *burst) slope() float64 {
 	const minPairs = 12
 	var slopes []float64
@@ -69,7 +68,9 @@ func (b *burst) slope() float64 {
 			}
 		}
 	}
-	if slices.Sort(slopes); len(slopes) < minPairs || slopes[len(slopes)/5] <= 0 {
+
+	slices.Sort(slopes)
+	if len(slopes) < minPairs || slopes[len(slopes)/5] <= 0 {
 		return 0
 	}
 	return slopes[len(slopes)/2]
@@ -77,7 +78,6 @@ func (b *burst) slope() float64 {
 
 // delivery measures the rate at which the relays acknowledge the batches of a block. An uplink that serves its
 // connections in turn gives a burst no slope. But while packets queue there, this is its rate.
-// Without it, the scenario narrow has a p99 that is 18 % higher, and exceeds its bound on the copies.
 type delivery struct {
 	firstAckAt time.Time
 	bytes      int // acknowledged since then

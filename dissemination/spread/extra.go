@@ -67,7 +67,11 @@ func (s *sender) suspectRelays(now time.Time, b *entry, progress *partProgress) 
 	manyComplete := 4*len(b.completePeers) > len(progress.reports)
 	// In stripes, only peers with overdue leaves report. If they are few, their own parents are slow.
 	fewReport := !s.fullMesh() && 4*len(progress.reports) < source.neighbours
-	if awaitsReports || fewReport || minority && manyComplete || !s.fullMesh() && b.forest.isSettling(now) {
+	isLocalLoss := minority && manyComplete
+	if awaitsReports || fewReport || isLocalLoss {
+		return
+	}
+	if !s.fullMesh() && b.forest.isSettling(now) {
 		return
 	}
 	suspects, certain, relaying := s.silentRelays(now, source, progress)
@@ -158,7 +162,9 @@ func (progress *partProgress) spreadDelays(leaves []int) (delays []time.Duration
 func (s *sender) countReporters(now time.Time, b *entry, progress *partProgress) (n int) {
 	awaitsFirst := now.Sub(b.firstSeen) < firstReportAfter+s.pacer.relayDelay()
 	for _, p := range s.peers {
-		if progress.reports[p.id] != nil || b.completePeers[p.id] || awaitsFirst && !p.relay.silentLastBlock {
+		hasReported := progress.reports[p.id] != nil || b.completePeers[p.id]
+		mayStillReport := awaitsFirst && !p.relay.silentLastBlock
+		if hasReported || mayStillReport {
 			n++
 		}
 	}
@@ -246,7 +252,7 @@ func (source *sourceBlock) withheld(progress *partProgress) (n int) {
 // patience returns how long after the acknowledgement a leaf may still reach peers. The result is the median delay of
 // the leaves that have reached most peers, plus a margin, and at most limit. If few leaves have reached most peers,
 // the result is limit.
-// With a fixed time-out instead, a block of 2 MiB takes 45 % longer among 8 peers of which two have narrow uplinks.
+// A fixed time-out would delay the parity that replaces the leaves of a relay with a narrow uplink.
 func (progress *partProgress) patience(limit time.Duration) time.Duration {
 	var delays []time.Duration
 	for i := range progress.leaves {
@@ -319,7 +325,7 @@ func (p *pacer) relayDelay() time.Duration {
 
 // othersHave reports whether any neighbour except one has the whole block.
 func (b *entry) othersHave(except wire.PeerID) bool {
-	return len(b.completePeers) > 1 || len(b.completePeers) == 1 && !b.completePeers[except]
+	return len(b.completePeers) > 1 || (len(b.completePeers) == 1 && !b.completePeers[except])
 }
 
 // maxDirectBytes is the maximum size of the leaves that the producer sends in answer to a request if other peers have

@@ -10,8 +10,7 @@ import (
 
 // IdleNeighbours returns the neighbours that will probably relay nothing of a block that this peer has just produced, and
 // how long their announcements can wait. They get their first shards a hop later than the relays, and until then their
-// announcements would only delay shards in this peer's uplink. Of 100 neighbours, half relay nothing of a warm block of 1 MiB.
-// Without the wait, the median latency of testnet/bench/rules/idle-neighbours.toml is 28 % higher.
+// announcements would only delay shards in this peer's uplink.
 func (s *Spreader) IdleNeighbours(id block.ID) (idle []wire.PeerID, wait time.Duration) {
 	b := s.entry(id)
 	if b == nil || b.source == nil || b.planned == 0 || !s.fullMesh() {

@@ -13,7 +13,6 @@ import (
 // parent later finds the good parents full, so the trees would get slower with each connection that ends. Therefore a peer that has
 // lost a parent looks for better parents in all stripes for a while, and a full peer makes room in its early stripes by displacing
 // children from its late ones. The previous parent keeps sending until the new one has had the time to refuse.
-// Without either, the p99 of 80 peers is a third higher after 15 % of them have restarted.
 //
 // A latency is a claim. So once there are blocks, a working stripe moves only to a neighbour that has delivered shards.
 const (
@@ -67,7 +66,9 @@ func (f *forest) improveTrees(now time.Time) {
 		if m.to == nil {
 			continue
 		}
-		if has := f.link(m.to).parentIn.count(); has >= f.maxParentIn(m.to) || has >= maxPerNeighbour && !f.isExpiring(m.stripe) {
+		parentIn := f.link(m.to).parentIn.count()
+		isCrowded := parentIn >= maxPerNeighbour && !f.isExpiring(m.stripe)
+		if parentIn >= f.maxParentIn(m.to) || isCrowded {
 			continue
 		}
 		graft := f.graftTo(m.to, grafts)

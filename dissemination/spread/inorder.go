@@ -2,7 +2,6 @@ package spread
 
 // A peer that pulls, or returns to a busy network, learns of several blocks at once. If it repaired all of them together, the answers
 // would queue for seconds, time out, and be requested again from each other neighbour. So it repairs them in order.
-// testnet/bench/rules/pull-large.toml needs this rule.
 
 // repairWindow is how many bytes may be missing below a block that is repaired: a sixth of a second at 50 Mbit/s.
 const repairWindow = 1 << 20

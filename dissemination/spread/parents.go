@@ -9,6 +9,10 @@ import (
 	"grapevine/internal/dissemination/tuning"
 )
 
+// urgentDelay is how long a peer waits before it asks a full neighbour to be its parent. One with room may advertise a route
+// meanwhile, which keeps the uploads even.
+const urgentDelay = tuning.RoundTrip
+
 // hasRoom reports whether a peer with a number of children accepts more of them without an urgent request.
 func hasRoom(children int) bool { return children < maxAllChildren }
 
@@ -95,9 +99,7 @@ func (f *forest) chooseParent(now time.Time, stripe int) *neighbour {
 	case !f.link(best).isFull():
 		t.urgentAt = time.Time{}
 	case t.urgentAt.IsZero():
-		// Other neighbours may advertise a route meanwhile. In a simulated network of 500 peers with 10 Mbit/s, the highest upload of
-		// a peer is 1.4 times the mean, and 1.8 times without this wait.
-		t.urgentAt = now.Add(tuning.RoundTrip)
+		t.urgentAt = now.Add(urgentDelay)
 	}
 	if t.urgentAt.After(now) {
 		f.growAt = deadline.Earliest(f.growAt, t.urgentAt)
@@ -138,7 +140,7 @@ func (f *forest) parentFor(now time.Time, stripe int, limit uint8) (best *neighb
 }
 
 // crowding returns the delay of a stripe from a parent that sends other stripes, too. They share one congestion window, so that each
-// costs a part of a round trip (a guess). Without this term, 50 peers with 2 % loss receive 21 % more bytes in a stream.
+// costs a part of a round trip (a guess).
 func crowding(others int, parent *neighbour) time.Duration {
 	return time.Duration(others) * parent.distance() / 5
 }

@@ -48,7 +48,7 @@ func (r *meshRelays) withoutProbation(relays []wire.PeerID, bodyBytes int) []wir
 	without := func(leftOut func(*probation) bool) []wire.PeerID {
 		return slices.DeleteFunc(slices.Clone(relays), func(p wire.PeerID) bool {
 			n := r.byID[p]
-			return n == nil || n.relay.probation != nil && leftOut(n.relay.probation)
+			return n == nil || (n.relay.probation != nil && leftOut(n.relay.probation))
 		})
 	}
 	takes := func(relays int) time.Duration { // each relay sends its share to all peers

@@ -21,7 +21,9 @@ func (s *Spreader) PushTree(d message.Block, isOwn bool) (PushTree, bool) {
 	f := s.forestFor(d.Signer)
 	stripe := d.ShortID() % stripes
 	t := &f.byStripe[stripe]
-	if s.fullMesh() || len(s.peers) == 0 || isOwn && (!f.isRootOrderer() || len(t.children) == 0) {
+	hasTrees := !s.fullMesh() && len(s.peers) > 0
+	hasFirstRelay := f.isRootOrderer() && len(t.children) > 0
+	if !hasTrees || (isOwn && !hasFirstRelay) {
 		return PushTree{}, false
 	}
 	var tree PushTree

@@ -11,17 +11,15 @@ import (
 const (
 	// minReports is the minimum share of neighbours that must have completed a block before rateRelays rates relays.
 	minReports = 0.5
-	// slowShare is the share of late shards above which a relay counts as slow. If there is enough parity, about a
-	// tenth of a good relay's shards are late.
-	// If relays with more late shards stayed in use, the median latency of testnet/bench/rules/late-relay.toml would be 32 % higher.
+	// slowShare is the share of late shards above which a relay counts as slow. If there is enough parity, few shards of
+	// a good relay are late.
 	slowShare = 0.5
 	// maxLateShare is the share of late shards of all relays above which rateRelays does not rate relays. Many shards
 	// of a warm block are late although no relay is slow: the producer sends parity for the few peers that lack most
-	// of the block, and the other peers complete the block before this parity arrives. Without this limit, one of three runs
-	// of testnet/bench/lossy.toml has a p99 that is 17 % higher.
+	// of the block, and the other peers complete the block before this parity arrives.
 	maxLateShare = 0.25
 	// A relay also counts as slow if it took longer to complete the block than slowFactor times the median, plus
-	// slowMargin (guesses). Without this rule, the median latency of the scenario unequal is 17 % higher.
+	// slowMargin (guesses). Its downlink is then too narrow for it to relay in time.
 	slowFactor = 4
 	slowMargin = 500 * time.Millisecond
 	// minSlowBlocks is the number of blocks for which a relay is excluded when it is slow for the first time. The
@@ -100,7 +98,6 @@ func (s *sender) rateRelays(now time.Time, b *entry) {
 
 // noteWaiting records for which relays a peer is waiting: its last report lacked only the leaves of a few relays, and the next one still
 // lacks some. If the parity is less than their shares, no peer completes the block without them, so that few of their leaves count as late.
-// One uplink of 5 Mbit/s among 12 peers would double the median.
 func (b *entry) noteWaiting(peer wire.PeerID, next *missingReport) {
 	source := b.source
 	last := source.body.reports[peer]
@@ -135,7 +132,8 @@ func (s *sender) excludeLatePeers(now time.Time, b *entry) {
 	for _, n := range s.peers {
 		took, completed := source.completedAfter[n.id]
 		isBusy := mostAreDone && !completed && !n.relay.silent && !n.connectedAt.After(b.firstSeen)
-		if isBusy || took > slowFactor*usual+slowMargin {
+		tookTooLong := took > slowFactor*usual+slowMargin
+		if isBusy || tookTooLong {
 			source.suspects[n.id] = true
 			n.slowUntil = max(n.slowUntil, s.height()+minSlowBlocks)
 		}

@@ -60,9 +60,18 @@ func (batch *shardBatch) assignTo(n *neighbour) {
 	batch.block.source.nextRelay = slices.Index(batch.block.source.relays, n.id) + 1
 }
 
+// staysWith reports whether a batch is assigned to a relay that can send it now. The relay may be nil.
+func (batch *shardBatch) staysWith(n *neighbour) bool {
+	if n == nil || batch.countedAt != n {
+		return false
+	}
+	isFaulty := n.relay.silent || batch.block.source.suspects[n.id]
+	return !isFaulty && n.relay.hasRoom(batch)
+}
+
 // nextLane selects another lane for the next shards if the connection loses many packets. Otherwise all shards use one
 // lane. Shards on several lanes would take a greater share of the connection's bandwidth than other messages.
-// With one lane alone, the median latency of testnet/bench/rules/lossy-links.toml is 20 % higher.
+// But under loss, one lane would hold all of them behind each lost packet (head-of-line blocking).
 func (r *relayState) nextLane() {
 	if float64(r.path.BytesLost) > queueLoss*float64(r.path.BytesSent) {
 		r.lane = (r.lane + 1) % wire.ShardLanes
@@ -72,7 +81,6 @@ func (r *relayState) nextLane() {
 // hasRoom reports whether the connection to a relay would send a batch soon. Otherwise the batch would wait in the
 // connection's queue, and another relay may be faster. Two congestion windows in flight keep the connection busy until
 // the next acknowledgement.
-// Without this limit, the median latency of testnet/bench/rules/lossy-relays.toml is 46 % higher.
 func (r *relayState) hasRoom(batch *shardBatch) bool {
 	switch {
 	case batch.group.striped || batch.group.probed != "": // there is no other relay

@@ -15,16 +15,13 @@ import (
 // these leaves offers them, at once or as soon as the leaves arrive (AvailableShards). The peer then requests a few
 // leaves from each of these neighbours, and makes the neighbours its parents in the stripes of these leaves.
 //
-// Before the first block, no neighbour has proven to be reliable. If 30 % of 200 peers claim to be near the producer
-// and to have every leaf, but send nothing, a block of 256 KiB takes 0.9 s instead of 0.3 s, mostly because of
-// time-outs. With two requests for each leaf, the block takes 1.7 s, since the links are then full. A lower value of
-// maxPerNeighbour makes no difference.
+// Before the first block, no neighbour has proven to be reliable, so false offers cost time-outs. A second request
+// for each leaf would not help, since it fills the links.
 const (
 	// firstGap is the initial value of the average time between two shards of a stripe (a guess).
 	firstGap = 30 * time.Millisecond
 	// In the first provenRounds rounds, MissingShards go only to the neighbours that have sent shards of the block, provided
-	// that these are at least minProven (both are guesses). If 30 % of the peers withhold shards, this avoids nine in ten
-	// time-outs.
+	// that these are at least minProven (both are guesses). So neighbours that withhold shards cause few time-outs.
 	minProven    = 16
 	provenRounds = 3
 	// maxRepairRounds is the number of rounds after which leaves are also requested from neighbours that have not
@@ -32,7 +29,6 @@ const (
 	maxRepairRounds = 16
 	// behindAfter is the age of a block from which on a peer counts as behind, if many neighbours still push it while a higher one
 	// waits (a guess). Each parent then has a queue of its own, so that the delay of a single stripe says nothing about its parent.
-	// Without this rule, the p99 of 40 peers usually doubles if one has a link of 5 Mbit/s.
 	behindAfter = 500 * time.Millisecond
 )
 
@@ -287,7 +283,10 @@ func (q *requester) regraft(now time.Time, b *entry, n *neighbour, part message.
 	m := &message.Graft{Forest: b.forest.id}
 	for _, leaf := range leaves {
 		i := b.stripeOf(part, leaf)
-		canBeParent := !b.forest.link(n).expiring.has(i) && !b.forest.link(n).childIn.has(i) && b.forest.link(n).advertised && hasRoom(b.forest.link(n).children) && b.forest.latencyVia(n, i) != message.NoRoute
+		link := b.forest.link(n)
+		hasRoute := link.advertised && b.forest.latencyVia(n, i) != message.NoRoute
+		isUsable := !link.expiring.has(i) && !link.childIn.has(i)
+		canBeParent := hasRoute && isUsable && hasRoom(link.children)
 		if q.fullMesh() || b.forest.byStripe[i].parent == n || !canBeParent || q.overdueAt(b, i).After(now) {
 			continue
 		}
@@ -384,7 +383,11 @@ func (s *Spreader) sendAllAvailable(b *entry) {
 // OnAvailableShards handles a neighbour's offer of leaves.
 func (s *Spreader) OnAvailableShards(now time.Time, from wire.PeerID, m *message.AvailableShards) {
 	b, n := s.blocks[m.ShortBlockID], s.byID[from]
-	if b == nil || n == nil || b.body.complete || b.repair.rounds == 0 || now.Before(b.retry.after[from]) {
+	if b == nil || n == nil {
+		return
+	}
+	isRepairing := !b.body.complete && b.repair.rounds > 0
+	if !isRepairing || now.Before(b.retry.after[from]) {
 		return
 	}
 	leaves := bitsetOf(m.Leaves, b.part(m.Part).geometry.Leaves())

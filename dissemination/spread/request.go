@@ -71,8 +71,7 @@ func (b *entry) silence() time.Duration {
 }
 
 // estimatedRest estimates when the missing planned leaves will have arrived, at the average rate so far. The estimate
-// prevents requests over slow links, which requests would make even slower. Without it, the overloaded origin of
-// testnet/bench/rules/few-hubs.toml refuses fewer transactions, but they take 2.5 times as long.
+// prevents requests over slow links, which requests would make even slower.
 func (b *entry) estimatedRest() time.Duration {
 	received := b.body.received.count()
 	if received == 0 {
@@ -87,8 +86,8 @@ func (b *entry) estimatedRest() time.Duration {
 	return min(elapsed*time.Duration(missing)/time.Duration(received), maxEstimatedRest)
 }
 
-// noteLatency adapts the time-out to the latency of a neighbour, as long as no answer has been measured. See scheduleReport for the
-// case that needs it.
+// noteLatency adapts the time-out to the latency of a neighbour, as long as no answer has been measured. So the first
+// request to a neighbour that withholds shards fails sooner.
 func (q *requester) noteLatency(latency time.Duration) {
 	if q.answerTime == 0 {
 		q.maxTimeout = max(q.maxTimeout, 3*2*latency)
@@ -187,7 +186,6 @@ func (b *entry) requested(c *codedPart) (leaves bitset, missing int) {
 // planned leaves turn out not to be enough, and sends at most one request per block. Most neighbours have these
 // leaves, since their pools have the transactions. If many leaves are missing, requestEarly does nothing and returns
 // false: the producer will send more parity, and can do so sooner if it need not serve requests.
-// Without the early request, the p99 of testnet/bench/rules/unlucky-pools.toml is 57 % higher.
 func (q *requester) requestEarly(now time.Time, b *entry, c *codedPart, leaves []int) bool {
 	calledBefore := b.retry.askedOnce
 	b.retry.askedOnce = true
@@ -215,8 +213,7 @@ func (q *requester) reportMissing(now time.Time, b *entry, c *codedPart) {
 }
 
 // scheduleReport sets when the next report to the producer is due. Reports are due at regular intervals. One
-// additional report is due as soon as the planned leaves turn out not to be enough. Without it, the p99 of
-// testnet/bench/rules/withheld-shards.toml is 14 % higher, and 30 % if noteLatency is missing too.
+// additional report is due as soon as the planned leaves turn out not to be enough. So the producer sends more parity an interval earlier.
 func (q *requester) scheduleReport(now time.Time, b *entry, c *codedPart) {
 	switch {
 	case !b.reports.sentAt.IsZero():
@@ -232,7 +229,8 @@ func (q *requester) scheduleReport(now time.Time, b *entry, c *codedPart) {
 	for leaf := range b.awaited(c) {
 		expected += c.missingSymbols(leaf)
 	}
-	if expected < c.geometry.Data {
+	planFallsShort := expected < c.geometry.Data
+	if planFallsShort {
 		b.reports.short, b.reports.dueAt = true, now
 	}
 }

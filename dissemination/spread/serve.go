@@ -23,7 +23,12 @@ const saveUplinkFor = 3 * time.Second
 
 // savesUplink reports whether this peer has produced a block, and leaves requests for it to others.
 func (s *Spreader) savesUplink(now time.Time, b *entry) bool {
-	return b.source != nil && (now.Sub(b.firstSeen) < saveUplinkFor || !s.orderers.NeedSeal && !s.mostHave(b))
+	if b.source == nil {
+		return false
+	}
+	isRecent := now.Sub(b.firstSeen) < saveUplinkFor
+	awaitsMajority := !s.orderers.NeedSeal && !s.mostHave(b)
+	return isRecent || awaitsMajority
 }
 
 // mostHave reports whether most neighbours claim to have a whole block.

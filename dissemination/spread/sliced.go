@@ -75,7 +75,6 @@ func (s *sender) trusted(b *entry, unpooled Unpooled) Unpooled {
 
 // sendListToAll sends the ID list of a block to each neighbour, if that is faster than the trip through relays. It reports
 // whether it has.
-// Through relays alone, the median latency of testnet/bench/rules/long-trips.toml is 20 % higher.
 func (s *sender) sendListToAll(b *entry) bool {
 	g := b.list.geometry
 	latencies := make([]time.Duration, len(s.peers))

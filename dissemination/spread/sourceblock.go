@@ -73,6 +73,9 @@ func newSourceBlock(relays []wire.PeerID, d message.Block, neighbours int) *sour
 	}
 }
 
+// isSettled reports whether all reports on the block have been evaluated.
+func (source *sourceBlock) isSettled() bool { return source.isRated && source.reviewAt.IsZero() }
+
 // servedTo returns the leaves that this peer has sent to another peer on request.
 func (progress *partProgress) servedTo(p wire.PeerID) bitset {
 	if progress.served[p] == nil {

@@ -91,7 +91,8 @@ func (p *pacer) sendToChildren(batch *shardBatch, except *neighbour) int {
 	}
 	var to []wire.PeerID
 	for n := range f.receivers(batch.group.stripe) {
-		isRelay := n == except || f.isRootOrderer() && f.includes(n) && !f.link(n).lingering.has(batch.group.stripe)
+		isAssigned := f.isRootOrderer() && f.includes(n) && !f.link(n).lingering.has(batch.group.stripe)
+		isRelay := n == except || isAssigned
 		if !isRelay && !batch.block.completePeers[n.id] {
 			to = append(to, n.id)
 		}

@@ -22,12 +22,10 @@ const (
 	// maxBundledLeaves is the maximum size of a body in bundles. The stripes of larger ones have long spans anyway.
 	maxBundledLeaves = 512
 	// cautionTime is how long a peer treats blocks as single ones after it has had to request shards, and a producer after a
-	// quarter of its neighbours has reported missing leaves (guesses). Without the latter, the p99 of a stream is 50 % higher if a
-	// fifth of 60 peers withhold shards.
+	// quarter of its neighbours has reported missing leaves (guesses).
 	cautionTime = 2 * time.Second
 	// maxMissedBlocks is the number of blocks in bundles after which a parent that sends nothing is excluded. It often has a single
-	// bundle to send, which may be missing further up. Without this patience, the p99 of a stream among 50 peers with 2 % loss
-	// is 15 % higher.
+	// bundle to send, which may be missing further up.
 	maxMissedBlocks = 3
 )
 
@@ -47,7 +45,8 @@ func (s *sender) noteLoss(now time.Time, b *entry, report *missingReport) {
 	inTime, isLost := b.firstSeen.Add(s.pacer.medianRTT+minSlack), false
 	report.missing.each(func(leaf int) {
 		ackedAt := b.source.body.leaves[leaf].ackedAt
-		isLost = isLost || !ackedAt.IsZero() && !ackedAt.After(inTime)
+		leftInTime := !ackedAt.IsZero() && !ackedAt.After(inTime)
+		isLost = isLost || leftInTime
 	})
 	if !isLost {
 		return

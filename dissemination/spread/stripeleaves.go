@@ -140,7 +140,8 @@ func (q *requester) reviewParents(now time.Time, b *entry, awaited stripeSet) {
 	for i := range stripes {
 		p := b.forest.byStripe[i].parent
 		cameFromOthers := !b.repair.lastShardAt[i].IsZero() && !b.repair.fromParent[i]
-		if p == nil || p.id == b.forest.root || !awaited.has(i) && !cameFromOthers {
+		hasDelivered := !awaited.has(i) && !cameFromOthers
+		if p == nil || p.id == b.forest.root || hasDelivered {
 			continue
 		}
 		isOverdue := !q.overdueAt(b, i).After(now)
@@ -148,7 +149,8 @@ func (q *requester) reviewParents(now time.Time, b *entry, awaited stripeSet) {
 		if awaited.has(i) && !isUnderWay && !slices.Contains(parents, p.id) {
 			parents = append(parents, p.id)
 		}
-		if isOverdue || cameFromOthers && b.repair.rounds > 0 {
+		wasRepaired := cameFromOthers && b.repair.rounds > 0
+		if isOverdue || wasRepaired {
 			b.repair.noteOverdue(p)
 		}
 	}
@@ -158,7 +160,8 @@ func (q *requester) reviewParents(now time.Time, b *entry, awaited stripeSet) {
 		if b.stats.senders[p.id] > 0 || b.planned == 0 || isBelow || isSettling {
 			continue
 		}
-		if p.missedBlocks++; !b.isBundled() || p.missedBlocks >= maxMissedBlocks {
+		p.missedBlocks++
+		if !b.isBundled() || p.missedBlocks >= maxMissedBlocks {
 			b.forest.excludeParent(now, p, b.block.Height)
 		}
 	}

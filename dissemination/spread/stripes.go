@@ -31,8 +31,8 @@ const (
 	stripes = message.NumStripes
 	// maxChildren is the maximum number of a peer's children in one stripe, and maxAllChildren is the maximum in all
 	// stripes together. On average, a peer has as many children as there are stripes. maxUrgentChildren replaces
-	// maxAllChildren if a peer that finds no other parent asks to become a child (a guess). Without this higher
-	// limit, blocks do not reach all peers of a simulated network in which a third of the peers is silent.
+	// maxAllChildren if a peer that finds no other parent asks to become a child (a guess). If many peers are silent, the
+	// others have too little room otherwise.
 	maxChildren       = 64
 	maxAllChildren    = stripes * 5 / 4
 	maxUrgentChildren = stripes * 7 / 4
@@ -52,8 +52,7 @@ const (
 	// the depth of a tree). An expiring link adds it, and a stand-in for the orderer advertises it.
 	lastResortCost = 64
 	// dither is the maximum random delay that is added to each latency when a peer chooses a parent, so that peers
-	// choose different ones among equally good parents. Without it, the second producer of
-	// TestLargeNetworksHaveTwoOrderers uploads 1.6 bodies instead of 1.3.
+	// choose different ones among equally good parents.
 	dither = 10 * time.Millisecond
 	// convergenceTime is how long a change of a tree takes to show in the neighbours' advertisements (a guess: some round trips).
 	// For so long a neighbour that has refused a stripe is not asked for it again, and the peers below a lost parent may advertise

@@ -128,10 +128,13 @@ func (v *view) producerOf(b *entry) wire.PeerID {
 // request. In a full mesh that is the signer. Another peer's claim counts only while the signer is no neighbour, or if it is the only
 // orderer, whose key other peers may use. In stripes, only the root of the block's trees may request this.
 func (v *view) isProducerOf(b *entry, p wire.PeerID) bool {
-	if signer := v.orderers.Peers[b.block.Signer]; v.fullMesh() {
-		return p == signer || p == v.producerOf(b) && (!v.orderers.NeedSeal || v.byID[signer] == nil)
+	if !v.fullMesh() {
+		return p == b.forest.root
 	}
-	return p == b.forest.root
+
+	signer := v.orderers.Peers[b.block.Signer]
+	claimCounts := !v.orderers.NeedSeal || v.byID[signer] == nil
+	return p == signer || (claimCounts && p == v.producerOf(b))
 }
 
 // reportsGoTo returns the neighbours that get this peer's reports on a block: its producer, and the orderer that has signed it. The two

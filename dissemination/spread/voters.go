@@ -12,7 +12,6 @@ import (
 
 // minRelaysPerVoter is how many other relays a full mesh needs for each orderer. An orderer relays no shards that it has already, and its
 // report of a block says little about the relays.
-// If the orderers got their shards only through relays, a block of unknown transactions would take 18 % longer among 100 peers.
 const minRelaysPerVoter = 3
 
 // sendToVoters sends other orderers as many of a proposed block's queued leaves as they need.

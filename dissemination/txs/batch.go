@@ -29,7 +29,7 @@ const (
 // BatchPause returns how long to gather transactions after a batch of n has been sent to a number of receivers. The pause grows
 // with the square root of n. So under a steady load it is proportional to the rate, and a burst delays the next batch only a little.
 //
-// The pause saves CPU time. When each transaction arrives in its own request, it raises the throughput by 18 %:
+// The pause saves CPU time if each transaction arrives in its own request:
 //
 //	lab bench --throughput --orderers 4 --shape single --rate 5000
 func BatchPause(n, receivers int) time.Duration {
@@ -39,7 +39,7 @@ func BatchPause(n, receivers int) time.Duration {
 // GroupPause returns how long to gather received transactions after the signatures of a group of n have been verified together.
 // It grows as BatchPause does, and reaches its maximum at about 10,000 transactions a second.
 //
-// Without the pause, peers download 17 % more bytes in testnet/bench/rules/crowded-machine.toml. That is the mean of 13 noisy runs.
+// The pause saves CPU time. On a busy machine, transactions then reach the pool before their block, and do not travel twice.
 func GroupPause(n int) time.Duration { return scalePause(minGroupPause, n, maxGroupPause) }
 
 func scalePause(single time.Duration, n int, limit time.Duration) time.Duration {

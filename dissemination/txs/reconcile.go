@@ -101,8 +101,7 @@ const WantBytes = 1 << 20
 const minRate = 16 << 10
 
 // SettleAge is the minimum age of a transaction in an inventory: several times as long as a batch takes to reach all
-// peers. Without a minimum age, exchanges fetched a third of the transactions of a burst while gossip was still
-// delivering them (measured).
+// peers. Otherwise exchanges would fetch the transactions of a burst that are still on their way.
 const SettleAge = 1500 * time.Millisecond
 
 // Reconciler decides when this peer compares its pool with the pool of a neighbour. It is sans-IO: one goroutine owns

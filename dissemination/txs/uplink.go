@@ -8,10 +8,6 @@ import "time"
 // accepted most of the transactions. So the bytes that a peer may send directly depend on the bytes that it receives
 // from others. Uplink is a token bucket, and sans-IO.
 //
-// In a simulation of 50 nodes with 500 transactions a second, the p99 of block propagation is 120 ms, and peers
-// receive 1.4 bytes per committed byte. With GossipSub alone, at degree 3, the p99 is 275 ms, and peers receive 2.6
-// bytes.
-//
 // Deprecated: peers no longer use it. They send through relays what they cannot afford to send directly.
 type Uplink struct {
 	credit   float64   // bytes

@@ -125,7 +125,7 @@ func New(now time.Time, cfg Config, set Set, d Disk) *Core {
 	if d.State.Lost() {
 		d.Lost, d.State = true, State{}
 	}
-	c.lost = d.Lost || d.State.Outside && d.State.Group.IsZero()
+	c.lost = d.Lost || (d.State.Outside && d.State.Group.IsZero())
 	for _, h := range d.Blocks {
 		c.repairs.signed[h.ID()] = h
 	}
@@ -303,7 +303,8 @@ func (c *Core) handleReady(now time.Time) bool {
 		c.apply(&rd)
 	}
 	c.chooseLock(w)
-	if c.repairs.due != 0 || w.ready == nil && w.lock == c.lock {
+	isEmpty := w.ready == nil && w.lock == c.lock
+	if c.repairs.due != 0 || isEmpty {
 		return c.repairs.due != 0
 	}
 	if c.cfg.off.has(signAfterSync) && w.lock != c.lock {

@@ -160,7 +160,7 @@ func (g *gate) continued(next *raftpb.Message) *raftpb.Message {
 
 // Awaits reports whether the core still needs the answer to CheckBody for a block. If not, the driver may end the check.
 func (c *Core) Awaits(id block.ID) bool {
-	return c.holdsBackFor(id) || c.gate.stored[id] != 0 && c.node != nil
+	return c.holdsBackFor(id) || (c.gate.stored[id] != 0 && c.node != nil)
 }
 
 // holdsBackFor reports whether an append waits for the check of a block.

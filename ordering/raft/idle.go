@@ -99,7 +99,7 @@ func (c *Core) handleComplaint(now time.Time, m *raftpb.Message) bool {
 		if c.idle.agreed != 0 {
 			c.countAgreement(now, fromRaftID(m.GetFrom()))
 		}
-	case m.GetLogTerm() > logTerm || m.GetLogTerm() == logTerm && m.GetIndex() >= last:
+	case m.GetLogTerm() > logTerm || (m.GetLogTerm() == logTerm && m.GetIndex() >= last):
 		c.sendRaft(&raftpb.Message{Type: raftpb.MsgPreVoteResp.Enum(), To: m.From, Term: m.Term})
 	}
 	return true

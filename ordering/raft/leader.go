@@ -29,7 +29,7 @@ func (l *leadership) begin(now time.Time, term uint64, orderers int) {
 
 // committed takes note of a committed entry.
 func (l *leadership) committed(e *Entry) {
-	l.ready = l.ready || l.leads() && e.Term == l.term
+	l.ready = l.ready || (l.leads() && e.Term == l.term)
 	if e.Header != nil && e.Header.ID() == l.proposed {
 		l.proposed = block.ID{}
 	}
@@ -40,11 +40,14 @@ func (c *Core) Leads() bool { return c.node != nil && c.lead.leads() }
 
 // mayPropose reports whether this orderer leads, and its whole log is committed and has room for another block.
 func (c *Core) mayPropose() bool {
-	if c.node == nil || !c.lead.leads() || !c.mayLead() || c.timer.handOver || c.repairs.due != 0 || c.lockIsAhead() {
+	isLeading := c.node != nil && c.lead.leads() && c.mayLead() && !c.timer.handOver
+	if !isLeading || c.repairs.due != 0 || c.lockIsAhead() {
 		return false
 	}
 	committed := c.lead.ready && c.lead.proposed.IsZero()
-	if !committed && !c.cfg.off.has(proposeWhenCommitted) || c.chain.closed() && !c.cfg.off.has(endAtClosingBlock) {
+	awaitsCommit := !committed && !c.cfg.off.has(proposeWhenCommitted)
+	hasEnded := c.chain.closed() && !c.cfg.off.has(endAtClosingBlock)
+	if awaitsCommit || hasEnded {
 		return false
 	}
 	parent := c.chain.parent(c.sealed)

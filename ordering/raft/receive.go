@@ -72,7 +72,11 @@ func (r role) isRival(m *raftpb.Message) bool {
 // plausible reports whether an honest orderer can have sent a message. The library trusts its peers, and panics if messages
 // contradict its log.
 func (c *Core) plausible(now time.Time, m *raftpb.Message) bool {
-	if m.GetTerm() == 0 || m.GetTerm() > c.maxTerm(now) || fromLeader(m) && (claimOf(m) == c.gate.refused || c.timer.role.isRival(m)) {
+	if m.GetTerm() == 0 || m.GetTerm() > c.maxTerm(now) {
+		return false
+	}
+	isFromFalseLeader := fromLeader(m) && (claimOf(m) == c.gate.refused || c.timer.role.isRival(m))
+	if isFromFalseLeader {
 		return false
 	}
 	switch m.GetType() {

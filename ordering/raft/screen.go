@@ -41,7 +41,7 @@ func (c *Core) screen(now time.Time, m *raftpb.Message) (unsealed []*block.Signe
 	for i := known; i < len(m.Entries); i++ {
 		e := fromRaft(m.Entries[i])
 		h := e.Header
-		if e.Term < max(term, 1) || h == nil && e.Term == term { // an entry without a block begins a term
+		if e.Term < max(term, 1) || (h == nil && e.Term == term) { // an entry without a block begins a term
 			return nil, false
 		}
 		if !c.hasRoomFor(h, tip) {
@@ -78,7 +78,7 @@ func (c *Core) hasRoomFor(h *block.SignedHeader, tip block.Tip) bool {
 // mayFollow reports whether a block may be the next one in a log that ends with tip.
 func (c *Core) mayFollow(now time.Time, h *block.SignedHeader, tip block.Tip, closed bool) bool {
 	switch {
-	case closed || !skips(&h.Header, tip) && h.CheckParent(tip) != nil:
+	case closed, !skips(&h.Header, tip) && h.CheckParent(tip) != nil:
 		c.doubt(now, dropLog, "the leader's block %s does not follow block %s", h.ID().Short(), tip.ID.Short())
 		return false
 	case h.Height <= c.sealed.Height:
@@ -99,7 +99,7 @@ func contradictsLedger(sealed block.Tip, h *block.Header) bool {
 	if h.Height == sealed.Height+1 {
 		return h.Parent != sealed.ID
 	}
-	return sealedOther(sealed, h.Height, h.ID()) || h.Closing && h.Height < sealed.Height
+	return sealedOther(sealed, h.Height, h.ID()) || (h.Closing && h.Height < sealed.Height)
 }
 
 // sealedOther reports whether the ledger ends with another block at a height. Blocks below the ledger's tip are not compared, and never

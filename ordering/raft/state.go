@@ -32,7 +32,7 @@ func (s *State) Lost() bool { return s.Outside && s.Life == 0 }
 // Reset returns the state with which a halted orderer takes part again at the operator's word, in the set that begins after start. It
 // keeps the lock. It also keeps the number of the life for which an earlier process may have asked: a block can still name it.
 func (s *State) Reset(start block.Tip) State {
-	if s.Group == start.ID || s.Group.IsZero() && s.Base.Tip.ID == start.ID {
+	if s.Group == start.ID || (s.Group.IsZero() && s.Base.Tip.ID == start.ID) {
 		return State{Life: s.Life, Base: Base{Tip: start}, Lock: s.Lock}
 	}
 	return State{Life: s.Life}

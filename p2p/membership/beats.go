@@ -49,13 +49,13 @@ func (c *Core) advanceBeat(now time.Time) {
 }
 
 // relayBeatsFor is how long a heartbeat is forwarded after it was received. In 9 seconds about ten neighbours
-// receive the heartbeat, unless the member's next heartbeat replaces it. In simulated networks of 20 and 100 members,
-// the intervals between received heartbeats were a tenth longer if heartbeats were forwarded for only 2 seconds.
+// receive the heartbeat, unless the member's next heartbeat replaces it. A shorter time lengthens the intervals
+// between received heartbeats.
 const relayBeatsFor = 9 * time.Second
 
 // minBeatRelays is the minimum number of times that a heartbeat is forwarded, even if several neighbours have sent it.
-// With a minimum of 0, malicious neighbours could prevent the forwarding of a heartbeat by sending it back. In a network
-// of 100 peers, a minimum of 1 adds 5 % to the traffic, and a minimum of 2 adds 10 %.
+// With a minimum of 0, malicious neighbours could prevent the forwarding of a heartbeat by sending it back. Each
+// further one adds to the traffic.
 const minBeatRelays = 1
 
 // beatsFor returns the heartbeats to forward to a neighbour. These are the recent heartbeats that were not received from
@@ -164,7 +164,8 @@ func (c *Core) receiveBeats(now time.Time, from block.PublicKey, x *neighbour, b
 
 // receiveBeat handles a heartbeat of a member.
 func (c *Core) receiveBeat(now time.Time, from block.PublicKey, x *neighbour, m *member, b beat, age Age) {
-	if m == c.view.self || !m.verified && !c.cfg.Permissioned || m.forked || x.invalidBeats >= maxInvalidBeats {
+	isUnverified := !m.verified && !c.cfg.Permissioned
+	if m == c.view.self || isUnverified || m.forked || x.invalidBeats >= maxInvalidBeats {
 		return
 	}
 	switch {

@@ -25,7 +25,9 @@ func (c *Core) addMember(now time.Time, from block.PublicKey, r *Record) *member
 	_, linked := c.net.links[r.Owner]
 	reporter := c.reporterOf(from)
 	isNeeded := linked || c.cfg.isFellow(r.Owner)
-	if !isNeeded && !c.cfg.Permissioned && !c.makeTentativeRoom(reporter) || !c.makeRoom(isNeeded) {
+	isTentative := !isNeeded && !c.cfg.Permissioned
+	hasTentativeRoom := !isTentative || c.makeTentativeRoom(reporter)
+	if !hasTentativeRoom || !c.makeRoom(isNeeded) {
 		c.stats.TableFull++
 		return nil
 	}
@@ -56,7 +58,7 @@ func (c *Core) makeTentativeRoom(reporter uint32) bool {
 // makeRoom reports whether the table has room for another member. If necessary, it evicts a member. A live member is
 // evicted only to make room for a connected peer, or at an orderer for another orderer.
 func (c *Core) makeRoom(isNeeded bool) bool {
-	return len(c.view.order) < c.cfg.MaxMembers || c.evictDeparted() || isNeeded && c.evictFromLargestGroup()
+	return len(c.view.order) < c.cfg.MaxMembers || c.evictDeparted() || (isNeeded && c.evictFromLargestGroup())
 }
 
 // evictTentative removes a tentative member of the reporter with the most tentative members, if that reporter has more

@@ -302,8 +302,10 @@ func (c *Core) Update(now time.Time, info Info) {
 }
 
 func (i Info) equal(o Info) bool {
-	return slices.Equal(i.Addrs, o.Addrs) && i.Orderer == o.Orderer && i.Base == o.Base && i.Height == o.Height &&
-		i.Tip == o.Tip && i.Pool == o.Pool && i.PoolSize == o.PoolSize && i.Software == o.Software && i.API == o.API
+	isSameNode := slices.Equal(i.Addrs, o.Addrs) && i.Orderer == o.Orderer && i.Software == o.Software && i.API == o.API
+	isSameChain := i.Base == o.Base && i.Height == o.Height && i.Tip == o.Tip
+	isSamePool := i.Pool == o.Pool && i.PoolSize == o.PoolSize
+	return isSameNode && isSameChain && isSamePool
 }
 
 // updateOwn writes a new version of the own record if its content has changed and a new version is allowed.

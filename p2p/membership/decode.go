@@ -44,7 +44,8 @@ func (r *reader) uvarint() uint64 {
 		return 0
 	}
 	v, n := binary.Uvarint(r.b)
-	if n <= 0 || n > 1 && r.b[n-1] == 0 {
+	isPadded := n > 1 && r.b[n-1] == 0
+	if n <= 0 || isPadded {
 		r.err = errors.New("not a number in its shortest form")
 		return 0
 	}

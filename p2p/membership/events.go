@@ -68,7 +68,7 @@ func (e Event) Check() error {
 // isControl reports whether a rune is a control character. All versions of the software must return the same result, since
 // the result determines whether a record is valid. So the ranges are fixed, and do not depend on the Unicode tables of the Go
 // release.
-func isControl(r rune) bool { return r < 0x20 || r >= 0x7f && r < 0xa0 }
+func isControl(r rune) bool { return r < 0x20 || (r >= 0x7f && r < 0xa0) }
 
 // EventReceived delivers an event of any member, this peer included.
 type EventReceived struct {

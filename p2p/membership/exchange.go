@@ -126,7 +126,7 @@ func (c *Core) answerCheck(now time.Time, from block.PublicKey, x *neighbour, m 
 		return
 	}
 	sumsAgree := c.view.sum == m.Sum && c.view.gossiped == m.Count
-	if x.digestsSent >= maxDigests || sumsAgree && c.rng.IntN(forcedDigest) > 0 {
+	if x.digestsSent >= maxDigests || (sumsAgree && c.rng.IntN(forcedDigest) > 0) {
 		c.stats.Agreed++
 		c.net.send(from, &Check{Sum: m.Sum, Count: m.Count, Beats: c.beatsFor(now, from), Reply: true})
 		return

@@ -24,7 +24,9 @@ func (sel *selector) findBlock(now time.Time, height uint64) bool {
 	sel.neededBlock = height
 	found := slices.ContainsFunc(sel.view.order, sel.hasNeededBlock)
 	isConnected := slices.ContainsFunc(sel.view.order, func(m *member) bool { return m.linked && sel.hasNeededBlock(m) })
-	if found && !isConnected || height == 0 && len(sel.holders) > 0 {
+	needsHolder := found && !isConnected
+	releasesHolders := height == 0 && len(sel.holders) > 0
+	if needsHolder || releasesHolders {
 		sel.selectSoon(now)
 	}
 	return found

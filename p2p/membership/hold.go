@@ -46,7 +46,8 @@ func (sel *selector) mayHold(key block.PublicKey) bool {
 	if m == nil || m == sel.view.self || sel.view.isEquivocator(m) {
 		return false
 	}
-	return m.linked || !m.departed() && len(m.Addrs) > 0
+	canBeDialled := !m.departed() && len(m.Addrs) > 0
+	return m.linked || canBeDialled
 }
 
 // selectHeld selects the members that are held, and forgets the holds that have ended.

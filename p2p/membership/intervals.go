@@ -9,14 +9,12 @@ import (
 // deviation from the mean. They are computed as in RFC 6298 for round-trip times, without storing the intervals.
 type intervalStats struct{ mean, deviation time.Duration }
 
-// averagingWindow is the inverse weight of a new interval in the moving averages (a guess). In simulated networks the
-// statistics stayed within a third of their long-term values.
+// averagingWindow is the inverse weight of a new interval in the moving averages (a guess).
 const averagingWindow = 16
 
 // defaultIntervals returns the initial statistics of a member, given the interval at which members send heartbeats. The
 // formula fits simulated networks, in which the intervals between received heartbeats were some seconds longer than the
-// intervals between sent heartbeats. With a heartbeat every second, the average received interval was 2.8 s among 20 members
-// and 4.2 s among 200 members. With a heartbeat every 4 s, it was 7.9 s among 1,000 members.
+// intervals between sent heartbeats.
 func defaultIntervals(interval time.Duration) intervalStats {
 	mean := interval + min(2*interval, 4*time.Second)
 	return intervalStats{mean, max(time.Second, mean/6)}

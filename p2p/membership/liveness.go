@@ -139,7 +139,8 @@ func (c *Core) DialFailed(now time.Time, k block.PublicKey) {
 		c.selection.selectSoon(now)
 	}
 	m := c.view.get(k)
-	if m == nil || m.linked || c.left || m.unreachable() || !c.selection.wanted[k] {
+	isSought := m != nil && !m.linked && c.selection.wanted[k]
+	if !isSought || c.left || m.unreachable() {
 		return
 	}
 	if c.selection.awaitsBeat(now, m) { // a bootstrap peer is dialled meanwhile, and other members may reach it

@@ -270,7 +270,10 @@ func (r *Record) facts() *derivedFacts {
 // isLater reports whether a record has a greater incarnation than another, or the same incarnation and a greater
 // version.
 func (r *Record) isLater(o *Record) bool {
-	return r.Incarnation > o.Incarnation || r.Incarnation == o.Incarnation && r.Version > o.Version
+	if r.Incarnation != o.Incarnation {
+		return r.Incarnation > o.Incarnation
+	}
+	return r.Version > o.Version
 }
 
 // equivocates reports whether two different records have the same owner, incarnation and version.
@@ -281,5 +284,5 @@ func (r *Record) equivocates(o *Record) bool {
 // supersedes reports whether a record replaces another of the same owner. If the owner has equivocated,
 // all members keep the record with the greater hash.
 func (r *Record) supersedes(o *Record) bool {
-	return r.isLater(o) || !o.isLater(r) && bytes.Compare(r.facts().hash[:], o.facts().hash[:]) > 0
+	return r.isLater(o) || (!o.isLater(r) && bytes.Compare(r.facts().hash[:], o.facts().hash[:]) > 0)
 }

@@ -15,9 +15,7 @@ import (
 // trips. The other neighbours are replaced at random. So the peer finds better neighbours, and an attacker cannot take all
 // places by performing well for a while (Mao, Deb, Bojja Venkatakrishnan, Kannan and Srinivasan, Perigee, PODC 2020).
 //
-// By default there are no exemptions, since they do not reduce the latency of blocks. In a scenario with 200 peers in
-// four regions and a rotation every 2 s (settings.keep_first and keep_near), the p50 and p99 latencies of small blocks
-// changed by less than 2 %, and hardly more when half of the peers were silent: 64 random neighbours nearly always
+// By default there are no exemptions, since they do not reduce the latency of blocks: 64 random neighbours nearly always
 // include a fast one.
 
 // merit is a neighbour's performance.

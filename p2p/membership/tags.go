@@ -151,13 +151,13 @@ func (t *tagExchange) merge(now time.Time, s *TagSet) bool {
 	}
 	old := m.tagSet()
 	if m == t.view.self {
-		isForeign := old == nil || s.compareVersions(old) >= 0 && s.id() != old.id() // this start has not written the set
+		isForeign := old == nil || (s.compareVersions(old) >= 0 && s.id() != old.id()) // this start has not written the set
 		if isForeign && s.Incarnation < math.MaxUint64 {
 			t.raiseIncarnation(now, s.Incarnation+1)
 		}
 		return false
 	}
-	if !t.acceptsTagsOf(now, m) || old != nil && !s.supersedes(old) {
+	if !t.acceptsTagsOf(now, m) || (old != nil && !s.supersedes(old)) {
 		return false
 	}
 	if !slices.Equal(s.Tags, m.tagList()) {

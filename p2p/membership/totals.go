@@ -24,9 +24,8 @@ import (
 // sums. The sums are displayed beside the sums over the peer's own view, and no decision depends on them.
 const (
 	epochLength = 30 * time.Second
-	// partners is the number of peers that a peer selects as partners in an epoch. In simulated networks of 1,000 peers
-	// with 5 % message loss, the median error after 30 rounds was 1 % with four partners, 9 % with two, and 3 % with
-	// eight. More partners are worse because only the next message to the same partner corrects a lost one.
+	// partners is the number of peers that a peer selects as partners in an epoch. Fewer converge more slowly. More
+	// partners are worse because only the next message to the same partner corrects a lost one.
 	partners = 4
 	// maxSum is the maximum absolute value in a flow. It is greater than any real sum, and prevents infinite values.
 	maxSum = 1e30

@@ -34,8 +34,7 @@ const (
 )
 
 // ShardLanes is the number of lanes for shards. There are several lanes, since a lost packet blocks only its
-// own stream. Among 50 simulated peers with 20 % packet loss, the p99 latency of a block of 1 MiB was 1.37 s with
-// one lane, 1.27 s with 4 and 1.13 s with 8.
+// own stream.
 const ShardLanes = 8
 
 // String returns the lane's name, as protocol IDs and metrics spell it.

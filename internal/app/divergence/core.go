@@ -147,7 +147,8 @@ func New(seed uint64) *Core {
 
 // Claim returns the text in which a peer advertises its state at a height, without the digest of the results. It is "" for an unknown state.
 func Claim(height uint64, s State) string {
-	if height == 0 || len(s.Hash) == 0 && s.Block == [32]byte{} {
+	isUnknown := len(s.Hash) == 0 && s.Block == [32]byte{}
+	if height == 0 || isUnknown {
 		return ""
 	}
 	digest := sha256.Sum256(s.Hash)

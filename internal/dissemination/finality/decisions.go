@@ -26,7 +26,8 @@ func (c *Core) Decisions() Decisions { return c.decisions }
 
 // Covers reports whether the operator or the administrators have decided which block is right at a height.
 func (d Decisions) Covers(height uint64) bool {
-	return height <= max(d.Recovered, d.Trust.Height) || d.refuted != nil && height <= d.refuted.by.Height
+	isRefuted := d.refuted != nil && height <= d.refuted.by.Height
+	return height <= max(d.Recovered, d.Trust.Height) || isRefuted
 }
 
 // IsProvisional reports whether only a refutation has ended the last halt, so that the administrators may still decide otherwise.
@@ -48,7 +49,9 @@ func (d Decisions) Check(height uint64, id block.ID) error {
 
 // excludes reports whether a header shows that its chain has another block at a height.
 func excludes(h *block.Header, height uint64, id block.ID) bool {
-	return height == h.Height && id != h.ID() || height+1 == h.Height && id != h.Parent
+	isOtherBlock := height == h.Height && id != h.ID()
+	hasOtherParent := height+1 == h.Height && id != h.Parent
+	return isOtherBlock || hasOtherParent
 }
 
 // distrusts reports whether a header shows that its chain lacks the block that the operator trusts.
@@ -81,7 +84,8 @@ func (c *Core) Closed(s *chain.SealedHeader) {
 // key seals its own closing block in their place.
 func IsRecovery(state *chain.State, s *chain.SealedHeader) bool {
 	r, _ := state.RulesAt(s.Height)
-	return r.IsRecovery(&s.Header) || s.Seal != nil && s.Seal.Kind == block.SealByAdministrators
+	isByAdministrators := s.Seal != nil && s.Seal.Kind == block.SealByAdministrators
+	return r.IsRecovery(&s.Header) || isByAdministrators
 }
 
 // EndHalt handles the header of a closing block that the administrators have sealed, and that the ledger does not have. Whatever an
@@ -93,7 +97,9 @@ func (c *Core) EndHalt(closing *block.Header) {
 		height, reason = r.faulty.Height, r.reason
 	}
 	isOlder := closing.Height < height // it has ended an earlier halt
-	if reason == nil || c.halt.isLeftOut || !closing.Closing || isOlder || closing.Height <= tip.Height || c.decisions.distrusts(closing) {
+	canEnd := reason != nil && !c.halt.isLeftOut
+	isNewRecovery := closing.Closing && !isOlder && closing.Height > tip.Height
+	if !canEnd || !isNewRecovery || c.decisions.distrusts(closing) {
 		return
 	}
 	if closing.Height == tip.Height+1 && closing.Parent != tip.ID {

@@ -133,13 +133,14 @@ func (d Decisions) WantsEvidence(s *chain.State, e *chain.Evidence) *chain.Rules
 // isOfOtherBranch reports whether a header in the evidence names other rules than those at its height. No peer of this chain accepts such
 // a header, and an honest orderer may have signed it in a branch that the administrators have abandoned.
 func isOfOtherBranch(e *chain.Evidence, r *chain.Rules) bool {
-	return e.First.Params != r.Number || e.Second != nil && e.Second.Params != r.Number
+	return e.First.Params != r.Number || (e.Second != nil && e.Second.Params != r.Number)
 }
 
 // IsAbandoned reports whether stored evidence is about a branch that a chain has left. It need not be valid by any rules of the chain.
 func IsAbandoned(s *chain.State, e *chain.Evidence) bool {
 	r, settled := s.RulesAt(e.Height())
-	return e.First.Params < r.Number || settled && (isOfOtherBranch(e, r) || !r.IsOrderer(e.First.Producer))
+	isForeign := settled && (isOfOtherBranch(e, r) || !r.IsOrderer(e.First.Producer))
+	return e.First.Params < r.Number || isForeign
 }
 
 // OnEvidence handles verified evidence from a neighbour: see WantsEvidence.

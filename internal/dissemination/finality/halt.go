@@ -33,7 +33,8 @@ func (c *Core) Halted() error { return c.halt.reason }
 // MayAppend reports whether this peer may append a block at a height. A peer that has lost its ledger appends the blocks below its stored
 // evidence. They have the rules by which it verifies the administrators' block that has ended the halt.
 func (c *Core) MayAppend(height uint64) bool {
-	return c.halt.reason == nil || c.halt.isAhead && height < c.halt.height
+	isBelowEvidence := c.halt.isAhead && height < c.halt.height
+	return c.halt.reason == nil || isBelowEvidence
 }
 
 // Evidence returns the encoded evidence that has halted this peer, or nil.

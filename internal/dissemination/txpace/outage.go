@@ -39,7 +39,8 @@ func (t *Throttle) IsOutage(now time.Time, inFlight int) bool {
 	return o.hasBegun
 }
 
-// checkOutage begins an outage if it is due, and excuses the wait until now during one.
+// checkOutage begins an outage if it is due. During one it advances outageAt and backlogBy, so that the
+// time spent in the outage does not count as queueing delay.
 func (t *Throttle) checkOutage(now time.Time) {
 	o := &t.outage
 	o.hasBegun = o.hasBegun || t.outageBeginsWithin(now, 0)
@@ -49,7 +50,8 @@ func (t *Throttle) checkOutage(now time.Time) {
 	}
 }
 
-// outageBeginsWithin reports whether transactions have waited long enough for an outage, and it begins unless a block comes in a time.
+// outageBeginsWithin reports whether an outage will have begun by now+d if no block arrives. The pending
+// transactions must already have waited for minOutageWait.
 func (t *Throttle) outageBeginsWithin(now time.Time, d time.Duration) bool {
 	o := &t.outage
 	if o.waitingSince.IsZero() {

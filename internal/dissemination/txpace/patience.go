@@ -10,7 +10,6 @@ const (
 	// If several submissions have waited all the time for OverloadAfter, clients submit more than the network orders. To wait
 	// does not help then. So a submission is refused after OverloadWait, and those that are accepted do not wait for long
 	// either (Maurer, "Fail at Scale", 2015). A single one is no overload: a client may submit one after the other.
-	// Without the short wait, the median latency of testnet/bench/rules/lasting-overload.toml is four times as high.
 	OverloadAfter = 500 * time.Millisecond
 	OverloadWait  = 100 * time.Millisecond
 )

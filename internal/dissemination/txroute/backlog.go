@@ -11,8 +11,8 @@ import (
 	"grapevine/internal/dissemination/txpace"
 )
 
-// After an outage, the pending transactions of this peer's clients leave again on the way of new ones. Commits clock them, as
-// they clock the admission of new ones, since neither the queues nor the other pools may have room for a whole pool.
+// After an outage, the pending transactions of this peer's clients are sent again by the same routes as new ones. Commits pace them, as
+// they pace the admission of new ones, since neither the queues nor the other pools may have room for a whole pool.
 
 const (
 	// meshWait is how long a backlog waits for the other neighbours after the first orderer has become reachable.
@@ -207,7 +207,7 @@ func (c *Core) pruneBacklog() {
 
 // repeatLostBacklog makes a backlog begin again at once if it has left on a connection to the leader, and that connection has ended.
 // Outside a full mesh, a restarted orderer connects to more members than it keeps. Their routes survive, so nothing else
-// would tell them of the loss (testnet/bench/rules/sparse-restart.toml).
+// would tell them of the loss.
 //
 // A new connection waits for its time-out before it is served, so a leader that flaps causes at most two copies in each.
 func (c *Core) repeatLostBacklog(now time.Time, gone *neighbour) {
@@ -240,7 +240,7 @@ func (c *Core) backlogDeadline() time.Time {
 }
 
 // backlogIsUnderWay reports whether a repair would only send a backlog a second time. That ends while any of its transactions has
-// no block maxTimeout after it first left. A narrow uplink needs this outside a full mesh too (testnet/bench/rules/sparse-backlog.toml).
+// no block maxTimeout after it first left. A narrow uplink needs this outside a full mesh too.
 func (c *Core) backlogIsUnderWay(now time.Time) bool {
 	b := &c.backlog
 	if len(b.firstLeft) > 0 {

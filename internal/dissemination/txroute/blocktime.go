@@ -41,7 +41,7 @@ func (b *blockTime) announced(now time.Time, height uint64) {
 }
 
 // backlogBytes is the size of a block that indicates a backlog at the leader: most of a full one. A transaction may then
-// wait for any number of blocks, and retries would only slow them down (crashed-relays-all).
+// wait for any number of blocks, and retries would only slow them down.
 const backlogBytes = 768 << 10
 
 func (b *blockTime) committed(now time.Time, height uint64, bytes int) {

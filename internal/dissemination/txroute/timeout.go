@@ -16,7 +16,7 @@ const (
 	latencyFactor = 2
 	blockFactor   = 4
 	// maxDoublings is how often consecutive failures double minTimeout. Otherwise a latency above it would never be
-	// measured (sparse-rare-blocks).
+	// measured.
 	maxDoublings = 2
 )
 

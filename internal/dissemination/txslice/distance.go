@@ -19,7 +19,7 @@ const (
 	// Strained or not, a relay can upload spareRate more, in bytes a second: 0.5 Mbit/s. The estimate of the load lags, so
 	// a new load of any size passes for a light one at first.
 	spareRate = 0.5e6 / 8
-	// A single batch counts as the load of burstTime, since narrow links take longer for a large one than a detour does (rare-large).
+	// A single batch counts as the load of burstTime, since narrow links take longer for a large one than a detour does.
 	burstTime = 100 * time.Millisecond
 	// NearMargin is the difference between the delays of two links up to which they count as equally good.
 	NearMargin = 10 * time.Millisecond

@@ -17,7 +17,7 @@ import (
 // A faulty member can feign the last two. That only makes the origin use the distant relays too.
 const (
 	// A relay is strained if half of its recent samples exceed a threshold: strainedQueueing for the queueing delay, or
-	// strainedLag for the lag beyond the pacing time (distant-full-hubs). Fewer than leastSamples are not judged, or a single
+	// strainedLag for the lag beyond the pacing time. Fewer than leastSamples are not judged, or a single
 	// outlier would count for minutes.
 	strainedQueueing = 10 * time.Millisecond
 	strainedLag      = 50 * time.Millisecond

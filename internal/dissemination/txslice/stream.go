@@ -68,7 +68,8 @@ type numberRange struct{ first, end uint64 }
 // find returns the index of the first range that ends after r begins, and whether the set has any number of r.
 func (n *numbers) find(r numberRange) (i int, overlaps bool) {
 	i = sort.Search(len(n.ranges), func(i int) bool { return n.ranges[i].end > r.first })
-	return i, r.first < n.floor || i < len(n.ranges) && n.ranges[i].first < r.end
+	overlapsRange := i < len(n.ranges) && n.ranges[i].first < r.end
+	return i, r.first < n.floor || overlapsRange
 }
 
 func (n *numbers) has(number uint64) bool {

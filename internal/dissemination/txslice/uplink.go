@@ -9,7 +9,7 @@ import (
 // former: they would delay the other slices, and make them overdue too.
 
 // Beyond its queues, a full uplink holds up to transportBytes in the transport and the link, for up to drainTime (guesses).
-// Older slices have left, so requests for them are answered (crashed-relays-all).
+// Older slices have left, so requests for them are answered.
 const (
 	transportBytes = 512 << 10
 	drainTime      = maxWait
@@ -30,9 +30,9 @@ func (c *Core) SetQueued(now time.Time, bytes int) {
 
 	hasOldSlice := firstQueued < len(list) && now.Sub(list[firstQueued].at) > lagMargin
 
-	// A fast link has short queues now and then, which make no slice overdue (cut-relay).
-	isLong := float64(bytes) > c.published.get(now)*lagFactor*lagMargin.Seconds()
-	if hasOldSlice && isLong {
+	// A fast link has short queues now and then, which make no slice overdue.
+	queueIsLong := float64(bytes) > c.published.get(now)*lagFactor*lagMargin.Seconds()
+	if hasOldSlice && queueIsLong {
 		c.uplink.fullAt = now
 	}
 }

@@ -57,20 +57,28 @@ func Decode(raw []byte) (*Message, error) {
 // isWellFormed checks all that needs no state.
 func (m *Message) isWellFormed() bool {
 	x, hasBlock := m.Certificate, m.Kind >= Propose
-	if m.Kind >= kinds || m.Round > maxRound || m.Block.IsZero() == hasBlock || m.Parent.IsZero() != (m.Kind == Wish) ||
-		m.Kind != RoundChange && m.Prepared != 0 || m.Kind != Propose && m.Changes != nil {
+	isInRange := m.Kind < kinds && m.Round <= maxRound
+	hasItsIDs := m.Block.IsZero() != hasBlock && m.Parent.IsZero() == (m.Kind == Wish)
+	hasStrayPrepared := m.Kind != RoundChange && m.Prepared != 0
+	hasStrayChanges := m.Kind != Propose && m.Changes != nil
+	if !isInRange || !hasItsIDs || hasStrayPrepared || hasStrayChanges {
 		return false
 	}
 	switch m.Kind {
 	case RoundChange:
-		return m.Round > 0 && (x == nil && m.Prepared == 0 || x != nil && x.Round < m.Round && x.Round+1 == m.Prepared)
+		isUnprepared := x == nil && m.Prepared == 0
+		provesPrepared := x != nil && x.Round < m.Round && x.Round+1 == m.Prepared
+		return m.Round > 0 && (isUnprepared || provesPrepared)
 	case Propose:
 		for i, change := range m.Changes {
-			if change.Prepared > m.Round || i > 0 && change.Signer <= m.Changes[i-1].Signer {
+			isUnsorted := i > 0 && change.Signer <= m.Changes[i-1].Signer
+			if change.Prepared > m.Round || isUnsorted {
 				return false
 			}
 		}
-		return (m.Round > 0 || m.Changes == nil) && (x == nil || x.Round < m.Round && x.Block == m.Block)
+		changesFit := m.Round > 0 || m.Changes == nil
+		certificateFits := x == nil || (x.Round < m.Round && x.Block == m.Block)
+		return changesFit && certificateFits
 	case Sign:
 		return m.Round == 0 && (x == nil || x.Block == m.Block)
 	}

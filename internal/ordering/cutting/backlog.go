@@ -20,7 +20,7 @@ const (
 
 const (
 	// maxSoloHold is how long after its last block a single orderer waits for peers at most.
-	// If it waited only for MaxDelay, the median latency of testnet/bench/rules/slowed-members.toml would double.
+	// No quorum slows it down, so with MaxDelay it would outrun peers on slow links.
 	maxSoloHold = time.Second
 	// minPollInterval is more than the 20 ms for which peers of d6b3c6d ignore a second poll.
 	minPollInterval = 25 * time.Millisecond
@@ -74,7 +74,8 @@ func (b *backlog) isExcessive(now time.Time, n Network) bool {
 
 // takePoll reports whether to ask the neighbours for their heights now: while a block waits for them, and early enough that none has to.
 func (b *backlog) takePoll(now time.Time, n Network, isHeld bool) bool {
-	if n.Neighbours == 0 || now.Before(b.nextPoll(n)) || !isHeld && b.unpolled < maxBacklog/3 {
+	isNeeded := isHeld || b.unpolled >= maxBacklog/3
+	if n.Neighbours == 0 || now.Before(b.nextPoll(n)) || !isNeeded {
 		return false
 	}
 	b.unpolled, b.polledAt = 0, now

@@ -10,15 +10,15 @@ const (
 	// perNeighbour is the share of the least interval for each neighbour. An announcement takes a quarter of it on an uplink of 50 Mbit/s.
 	perNeighbour = 250 * time.Microsecond
 	// codedPerNeighbour is the same for a coded block in a full mesh, of which each neighbour gets a Merkle cap and the ID list.
-	// Without it, blocks fill the uplink of an orderer among 120 peers with 28 Mbit/s and 2 ms.
+	// On short links, these would otherwise fill the orderer's uplink.
 	codedPerNeighbour = 3 * perNeighbour
 	// maxInterval is the greatest least interval.
 	maxInterval = 200 * time.Millisecond
-	// minRelayedInterval is the least interval in a large network with short round trips. Without it, 50 peers with links of
-	// 2 ms and 400 transactions a second commit in half the time, but receive 18 % more bytes.
+	// minRelayedInterval is the least interval in a large network with short round trips. It trades latency for fewer
+	// announcements and less parity.
 	minRelayedInterval = 40 * time.Millisecond
 	// worthRelaying is the size of a body beside which the announcements and the parity of a block in a large network are small.
-	// If such blocks waited a round trip too, the p99 of 40 peers with 2 MB of transactions a second would be 15 % higher.
+	// Such a block gains nothing by waiting.
 	worthRelaying = 64 << 10
 )
 
@@ -26,8 +26,7 @@ const (
 //
 // In a full mesh a block costs each peer a few small messages. A transaction takes a round trip from its peer to all ledgers anyway, so
 // that half as much again is little to wait. In a large network each peer gets the announcement from three neighbours, and each
-// block has its own parity. There a small block waits a round trip for more transactions. With 100 peers and 400 transactions a second,
-// two would save 8 % of the bytes and cost 75 ms, and a half would be no faster.
+// block has its own parity. There a small block waits a round trip for more transactions.
 func leastInterval(n Network, bytes int) time.Duration {
 	share := perNeighbour
 	if n.FullMesh && bytes > block.CodedAbove {
@@ -37,7 +36,8 @@ func leastInterval(n Network, bytes int) time.Duration {
 	d := max(n.RoundTrip/2, time.Duration(n.Neighbours)*share)
 	if !n.FullMesh && n.Neighbours > 0 {
 		d = max(d, minRelayedInterval)
-		if bytes < worthRelaying {
+		isMostlyOverhead := bytes < worthRelaying
+		if isMostlyOverhead {
 			d = max(d, n.RoundTrip)
 		}
 	}

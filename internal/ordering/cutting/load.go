@@ -8,8 +8,8 @@ import (
 
 const (
 	// idleFactor is the minimum block interval, as a multiple of the time that the orderer needs to process a large block. Other peers
-	// need about as long for the block, and the rest of the interval to gossip transactions. Without this minimum, the leader in
-	// testnet/bench/rules/busy-processors.toml cuts over twice as many blocks, and peers download 29 % more bytes.
+	// need about as long for the block, and the rest of the interval to gossip transactions. Otherwise blocks overtake
+	// their transactions, which then travel twice.
 	idleFactor = 4
 	// sealTrips is the number of round trips from a proposal to its seal, for a block that is relayed.
 	sealTrips = 3

@@ -130,7 +130,7 @@ func (s *Scores) evict(now time.Time) {
 	var least wire.PeerID
 	lowest := math.Inf(1)
 	for p, c := range s.peers { // the result does not depend on the map's order
-		if rank := c.importance(now); rank < lowest || rank == lowest && p < least {
+		if rank := c.importance(now); rank < lowest || (rank == lowest && p < least) {
 			least, lowest = p, rank
 		}
 	}

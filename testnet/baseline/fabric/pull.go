@@ -168,7 +168,7 @@ func (m Digest) arrive(p *Peer, _ time.Time, from *neighbour) {
 	}
 	p.puller.asked[i].answered = true
 	for _, h := range m.Heights {
-		if e := p.store.at(h); h <= p.Height() || e != nil && e.whole {
+		if e := p.store.at(h); h <= p.Height() || (e != nil && e.whole) {
 			continue
 		}
 		k, found := slices.BinarySearchFunc(p.puller.offers, h, func(o offer, h uint64) int { return cmp.Compare(o.height, h) })

@@ -36,7 +36,8 @@ func (g *diskGuard) newRequest() *request {
 	return r
 }
 
-// deductClaims leaves a request the room that remains when all admitted transactions are in the journal and in the ledger. The caller
+// deductClaims subtracts from a request's room the disk space that the admitted transactions will need in the journal
+// and in the ledger. The caller
 // must hold Pool.mu from now until the request has joined its batch.
 func (g *diskGuard) deductClaims(r *request, acknowledged LocalBytes) {
 	if g.journal == nil {

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/test/testkit"
+	"grapevine/internal/text/auditlog"
 )
 
 // logReader is the reader of a log, which can end or stop reading.
@@ -263,4 +265,39 @@ func TestFatalErrorOfALibraryIsLogged(t *testing.T) {
 	if err == nil || !regexp.MustCompile(`ERROR.*Arena too small`).Match(out) || bytes.Contains(out, []byte("a detail")) {
 		t.Errorf("the process ends with %v, and has logged %q", err, out)
 	}
+}
+
+// fillingWriter takes only so many further bytes, as a disk does.
+type fillingWriter struct {
+	strings.Builder
+	room int
+}
+
+func (w *fillingWriter) Write(p []byte) (int, error) {
+	n := min(len(p), w.room)
+	w.room -= n
+	w.Builder.Write(p[:n])
+	if n < len(p) {
+		return n, syscall.ENOSPC
+	}
+	return n, nil
+}
+
+// A reader of JSON would drop a notice that follows half a line.
+func TestNoticeOfLostLinesBeginsALine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		out := &fillingWriter{room: 5}
+		log := newLossyLog(out, "json")
+		log.add(auditlog.Operation, []byte(`{"msg":"first"}`+"\n"))
+		synctest.Wait()
+
+		out.room = 1000
+		log.add(auditlog.Operation, []byte(`{"msg":"second"}`+"\n"))
+		synctest.Wait()
+
+		lines := strings.Split(out.String(), "\n")
+		if len(lines) != 4 || lines[0] != `{"msg` || !strings.Contains(lines[1], "log lines lost") || lines[2] != `{"msg":"second"}` {
+			t.Errorf("the log is %q", lines)
+		}
+	})
 }

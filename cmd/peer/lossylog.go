@@ -42,6 +42,7 @@ type lossyLog struct {
 	lastOperation chan struct{} // queuedLine.left of the latest operation
 	drained       chan struct{} // closed when that goroutine ends; nil: none runs
 	hasEnded      bool          // end was called
+	isInLine      bool          // a failed write has left a line without its end
 	waitsPaid     time.Time     // when the waits so far will be within logWaitShare
 }
 
@@ -133,6 +134,10 @@ func (l *lossyLog) drain() {
 // writeNext makes one write, which begins with a notice of the lost lines. The caller holds mu, which is released during the write.
 func (l *lossyLog) writeNext() {
 	var text bytes.Buffer
+	if l.isInLine {
+		text.WriteByte('\n')
+	}
+
 	lostAudit, lostOther := l.audit.unreported, l.other.unreported
 	if lost := lostAudit + lostOther; lost > 0 {
 		attrs := []any{"lines", lost}
@@ -145,9 +150,12 @@ func (l *lossyLog) writeNext() {
 	other := l.other.moveTo(&text, len(audit) == 0)
 
 	l.mu.Unlock()
-	_, err := l.out.Write(text.Bytes())
+	written, err := l.out.Write(text.Bytes())
 	l.mu.Lock()
 
+	if written > 0 {
+		l.isInLine = text.Bytes()[written-1] != '\n'
+	}
 	l.audit.settle(audit, lostAudit, err)
 	l.other.settle(other, lostOther, err)
 }

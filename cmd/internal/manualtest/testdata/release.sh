@@ -12,6 +12,10 @@ publish genuine
 ssh-keygen -q -Y sign -f publisher -n grapevine-release grapevine-1.sha256
 check
 
+echo forged >grapevine_1-1_amd64.deb
+if check; then exit 1; fi
+rm grapevine_1-1_amd64.deb
+
 echo forged >grapevine-1-linux-amd64.tar.gz
 if check; then exit 1; fi
 

@@ -106,6 +106,7 @@ with_systemd() {
 	restarted "$old" || fail 'the upgrade did not restart the service'
 	[[ $(height) == 1 ]] || fail "the chain goes on at $(height), not at 1"
 	say 'new settings'
+	as_peer sed -i 's/^#log_format/# log_format/' "$settings" || fail "without an agent, the peer's user cannot edit the settings"
 	sed -i 's/^#log_level = .*/log_level = "debug"/' "$settings"
 	systemctl reload grapevine
 	until_so eval 'journalctl -u grapevine | grep "settings reloaded.*log_level"'
@@ -179,14 +180,12 @@ upgrade_with_agent() {
 	local agent
 	say 'an upgrade keeps the agent, and its script'
 	install_anew /earlier.deb
-	chmod 00775 /etc/grapevine
 	as_peer peer init --home "$home" --chain-id test --alone --fixed-rules
 	(umask 077 && peer key export --home "$home" --format openssh >/root/alice.secret)
 	peer key export --home "$home" >identity.pub
 	mv identity.pub "$home/identity.key"
 	printf '#!/bin/sh\nexec ssh-add /root/alice.secret\n' | install /dev/stdin /etc/grapevine/add-key
 	set_key_agent
-	[[ $(dpkg --listfiles grapevine) != *run-add-key* ]] || chmod +t /etc/grapevine # a later package insists on it
 	systemctl enable grapevine-agent
 	systemctl restart grapevine
 	chmod -t /etc/grapevine
@@ -200,7 +199,7 @@ upgrade_with_agent() {
 	chmod -t /etc/grapevine
 	chown grapevine: /etc/grapevine/add-key
 	chmod g+w /etc/grapevine/add-key
-	dpkg --install /new.deb
+	DPKG_MAINTSCRIPT_PACKAGE=grapevine /var/lib/dpkg/info/grapevine.postinst configure 0.9.0
 	peer tx submit 'signed after another upgrade' --wait
 	script_is_roots
 }
@@ -215,10 +214,12 @@ key_moves_into_agent() {
 	install_anew /new.deb
 	printf '#!/bin/sh\ntouch /run/has-run\n' | as_peer tee /etc/grapevine/add-key >/dev/null
 	as_peer chmod +x /etc/grapevine/add-key
+	systemctl enable grapevine-agent
 	dpkg --install /new.deb
 	! systemctl start grapevine-agent || fail 'the agent has accepted the script'
 	[[ ! -e /run/has-run ]] || fail 'the script has run'
 	rm /etc/grapevine/add-key
+	systemctl disable grapevine-agent
 
 	say 'the key moves into an agent'
 	peer init --home "$home" --chain-id test --alone
@@ -248,7 +249,8 @@ agent_follows_peer() {
 	until_so agent_restarted "$agent"
 	until_so peer tx submit 'signed after a kill' --wait
 
-	say 'the agent stops last'
+	say 'the agent starts after the network, and stops last'
+	systemctl show -P After grapevine-agent | grep -qw network-online.target || fail 'the agent does not wait for the network'
 	systemctl stop grapevine
 	until_so agent_is inactive
 	(($(time_of grapevine InactiveEnter) <= $(time_of grapevine-agent ActiveExit))) || fail 'the agent stopped before the peer'

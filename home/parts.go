@@ -172,9 +172,11 @@ func createCopy(dir, name string, content io.Reader) error {
 	}
 	defer parent.Close()
 	to := filepath.Join(filepath.Base(dir), name)
-	if err := parent.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+	err = parent.MkdirAll(filepath.Dir(to), 0o700)
+	if err != nil && !errors.Is(err, fs.ErrExist) { // MkdirAll says so if it cannot examine the directory; OpenFile then has the true error
 		return err
 	}
+
 	f, err := parent.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

@@ -118,7 +118,7 @@ func TestDiskThatFillsUpGivesNotice(t *testing.T) {
 		for _, step := range []struct {
 			roomMiB  uint64
 			warnings int64
-		}{{1024, 0}, {1000, 1}, {1100, 1}, {600, 1}, {500, 2}, {0, 3}, {5000, 3}, {1000, 4}} {
+		}{{1024, 0}, {1000, 1}, {1100, 1}, {600, 1}, {500, 2}, {0, 3}, {60, 3}, {0, 3}, {5000, 3}, {1000, 4}} {
 			roomMiB.Store(step.roomMiB)
 			time.Sleep(5 * time.Second)
 

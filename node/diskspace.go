@@ -64,6 +64,9 @@ func (r reserve) check(bytes int64) error {
 // lowRoom is the room above the ledger's reserve below which a node warns, as peer check does.
 const lowRoom = 1 << 30
 
+// roomSwing is how much the room varies by itself, as the ledger compacts its index.
+const roomSwing = 100 << 20
+
 // spaceNotice warns when the room on the ledger's volume falls below lowRoom, and again whenever it has halved.
 type spaceNotice struct {
 	log      *slog.Logger
@@ -73,7 +76,8 @@ type spaceNotice struct {
 
 func (s *spaceNotice) observe(room int64) {
 	room = max(room, 1<<20) // the last MiB needs no further warnings
-	if room >= 2*lowRoom || room > 4*s.warnedAt {
+	hasRecovered := room > 4*s.warnedAt+roomSwing
+	if room >= 2*lowRoom || hasRecovered {
 		s.warnedAt = 0
 	}
 	isNews := s.warnedAt == 0 || room <= s.warnedAt/2

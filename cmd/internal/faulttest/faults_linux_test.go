@@ -111,6 +111,7 @@ var fixedCases = []string{
 	"orderer,backup,openat,backup/home.parts.new/orderer.lock,1,EMFILE",
 	"orderer,start,read,home/journal/0000000000000004.journal,1,EIO",
 	"member,commit,msync,,1,EIO",
+	"orderer,backup,newfstatat,backup,1,EIO",
 }
 
 func TestLargeFailedCalls(t *testing.T) {

@@ -71,7 +71,7 @@ func (n *Node) healthMetrics() []prometheus.Collector {
 			func() float64 { return float64(n.ledger.Tip().TimeNano) / 1e9 }),
 		gauge("grapevine_ledger_base_height", "Height of the oldest block that this peer has.", func() float64 { return float64(n.ledger.Base()) }),
 		gauge("grapevine_ledger_disk_bytes", "Disk space of the ledger.", func() float64 { return float64(n.ledger.DiskBytes()) }),
-		gauge("grapevine_ledger_room_bytes", "Free disk space above the ledger's reserve; the peer exits if it is negative.", reserve{&n.view, n.cfg.Dir}.roomMetric),
+		gauge("grapevine_ledger_room_bytes", "Free disk space above the ledger's reserve, with 1 MiB for each inode if these are scarce; the peer exits if it is negative.", reserve{&n.view, n.cfg.Dir}.roomMetric),
 		gauge("grapevine_orderer_silent_seconds", "Time since the orderer's last sign of life, or since this peer's start if there was none; 0 at the orderer.",
 			func() float64 {
 				if n.isOrderer() {

@@ -21,8 +21,8 @@ import (
 // Packages depend on the commit only. Their version is that of the last tag, or the commit's time. Debian's tools sort later
 // ones after earlier ones.
 func TestPackagesAreOfACommit(t *testing.T) {
-	_, err := exec.LookPath("git")
-	if err != nil || testing.Short() {
+	testkit.Slow(t)
+	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip("needs Git")
 	}
 	dir := t.TempDir()

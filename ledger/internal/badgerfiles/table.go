@@ -197,6 +197,10 @@ func (t *tableFile) verifyPrefix(prefix []byte) (err error) {
 	if t.isVerified.Load() || bytes.Compare(prefix, t.last) > 0 {
 		return nil
 	}
+	if beginsLater := bytes.Compare(t.first, prefix) > 0 && !bytes.HasPrefix(t.first, prefix); beginsLater {
+		return nil // Badger reads only its first block, which openTable has verified
+	}
+
 	count := t.index.OffsetsLength()
 	isBelow := func(i int) bool { return bytes.Compare(y.ParseKey(t.block(i).KeyBytes()), prefix) < 0 }
 	first := max(sort.Search(count, func(i int) bool { return !isBelow(i) })-1, 0)

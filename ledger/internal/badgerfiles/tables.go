@@ -32,6 +32,9 @@ func (e *TableError) Unwrap() error { return e.Err }
 // parallelOpens is the number of tables that are opened at once, so that the disk has several requests (a guess).
 const parallelOpens = 8
 
+// usualDescriptors is the number of open files for which a new process has room.
+const usualDescriptors = 64
+
 // OpenTables checks the manifest in a directory, and verifies those parts of its tables that Badger reads when it opens them: about 3 %
 // of their bytes. Closed means that the database was closed cleanly, and logs are its write-ahead logs. The caller must call Close.
 func OpenTables(dir string, closed bool, logs []Log) (*Tables, error) {
@@ -56,6 +59,12 @@ func OpenTables(dir string, closed bool, logs []Log) (*Tables, error) {
 	ts := &Tables{list: make([]*tableFile, len(listed))}
 	var opening errgroup.Group
 	opening.SetLimit(parallelOpens)
+	if len(listed) > usualDescriptors {
+		opening.Go(func() error {
+			growDescriptorTable(len(listed))
+			return nil
+		})
+	}
 	for i, id := range listed {
 		opening.Go(func() (err error) {
 			path := table.NewFilename(id, dir)

@@ -37,8 +37,7 @@ func (g *diskGuard) newRequest() *request {
 }
 
 // deductClaims subtracts from a request's room the disk space that the admitted transactions will need in the journal
-// and in the ledger. The caller
-// must hold Pool.mu from now until the request has joined its batch.
+// and in the ledger. The caller must hold Pool.mu from now until the request has joined its batch.
 func (g *diskGuard) deductClaims(r *request, acknowledged LocalBytes) {
 	if g.journal == nil {
 		return

@@ -246,3 +246,17 @@ func TestLeaderBelievesNoPushOfALargeTransaction(t *testing.T) {
 		}
 	}
 }
+
+// Peers that expect slices would wait in vain for a transaction that nobody has sent to them.
+func TestStrayTransactionIsDoubtedWhileOthersAreSliced(t *testing.T) {
+	for wait, want := range map[time.Duration]bool{0: false, time.Second: true} {
+		e := meshProducer(50 * time.Millisecond)
+		e.SetSliceWait(func(time.Time) time.Duration { return wait })
+
+		b, txs := codedBlock(1, 100, 1)
+		e.Plan(at(40), b, txs)
+		if txs[0].isDoubted != want || txs[1].isDoubted {
+			t.Errorf("blocks wait for %v: the stray transaction is doubted: %v, a pushed one: %v", wait, txs[0].isDoubted, txs[1].isDoubted)
+		}
+	}
+}

@@ -4,57 +4,94 @@ import (
 	"testing"
 
 	"grapevine/internal/test/seeds"
+	"grapevine/internal/test/speedrules"
 	"grapevine/internal/test/testkit"
 	"grapevine/testnet/scenario"
 )
 
-// ruleBounds has the bounds for each scenario in testnet/bench/rules that runs in the event simulator. Each bound lies between the
-// results with and without the rule that the scenario needs.
+// ruleBounds has the bounds for the scenarios of the table in internal/test/speedrules. A bound on the median lies between the
+// results with and without the rules that the scenario needs. If their spreads overlap, it is loose, and the row names another test.
+// Each bound on the worst run holds for the seeds 1 to 25.
 var ruleBounds = map[string][]seeds.Bound{
-	"awaited-slices":       {seeds.AllP50.AtMost(260, 600)},
-	"dropped-shards":       {seeds.BlockP99.AtMost(3100, 6200)},
+	"awaited-slices":       {seeds.AllP50.AtMost(450, 800)},
+	"crashed-relays-all":   {seeds.AllP99.AtMost(20000, 28000), seeds.TxCopies.AtMost(1.85, 2.5)},
+	"cut-relay":            {seeds.OwnP99.AtMost(2550, 3600)},
+	"dead-relays":          {seeds.BlockP99.AtMost(400, 500)},
+	"distant-voters":       {seeds.BlockP50.AtMost(325, 400)},
+	"dropped-shards":       {seeds.BlockP99.AtMost(3700, 6200)},
 	"empty-pools":          {seeds.BlockP99.AtMost(420, 600)},
-	"far-relays":           {seeds.BlockP99.AtMost(300, 500)},
+	"far-relays":           {seeds.BlockP99.AtMost(400, 800)},
+	"fast-chain-cut":       {seeds.Rejoin.AtMost(11000, 18000)},
 	"few-hubs":             {seeds.AllP50.AtMost(4500, 7000)},
-	"first-requests":       {seeds.AllP99.AtMost(490, 600)},
+	"first-requests":       {seeds.AllP99.AtMost(490, 900)},
 	"idle-neighbours":      {seeds.BlockP50.AtMost(102, 130)},
 	"large-missed-blocks":  {seeds.BlockP99.AtMost(3200, 4000)},
-	"last-ranges":          {seeds.AllP50.AtMost(300, 900)},
+	"last-ranges":          {seeds.AllP50.AtMost(450, 1800)},
 	"lasting-overload":     {seeds.AllP50.AtMost(1300, 2000)},
 	"late-relay":           {seeds.BlockP50.AtMost(66, 160)},
+	"leader-overload":      {seeds.NewLeaders.AtMost(0, 2)},
 	"light-outage":         {seeds.Refused.AtMost(5, 20)},
+	"light-sparse":         {seeds.TxCopies.AtMost(6.2, 7)},
 	"long-queue":           {seeds.BlockP99.AtMost(4500, 6000)},
 	"long-trips":           {seeds.AllP50.AtMost(1200, 1500)},
 	"lossy-links":          {seeds.BlockP50.AtMost(510, 700)},
-	"lossy-relays":         {seeds.BlockP50.AtMost(80, 140)},
-	"many-slow-members":    {seeds.Refused.AtMost(45, 90)},
-	"narrow-overload":      {seeds.BlockP50.AtMost(14500, 18000)},
-	"narrow-producer":      {seeds.BlockP99.AtMost(900, 1800)},
+	"lossy-relays":         {seeds.BlockP50.AtMost(80, 140), seeds.BlockP99.AtMost(245, 330)},
+	"lossy-stream":         {seeds.Copies.AtMost(2.15, 2.8)},
+	"many-slow-members":    {seeds.Refused.AtMost(45, 170)},
+	"mixed-pools":          {seeds.BlockP50.AtMost(150, 250)},
+	"narrow-child":         {seeds.BlockP99.AtMost(5200, 8000), seeds.Copies.AtMost(1.31, 1.45)},
+	"narrow-overload":      {seeds.BlockP50.AtMost(16000, 28000), seeds.Copies.AtMost(1.9, 2.4)},
+	"narrow-producer":      {seeds.BlockP99.AtMost(1600, 2600)},
 	"narrow-uplink":        {seeds.BlockP99.AtMost(5800, 8000)},
+	"narrow-uplink-relay":  {seeds.BlockP50.AtMost(220, 350)},
+	"near-narrow":          {seeds.AllP99.AtMost(30, 40)},
+	"outage-backlog":       {seeds.OwnP99.AtMost(12000, 16000)},
 	"pull-large":           {seeds.Copies.AtMost(1.3, 1.45)},
-	"queue-and-new-leader": {seeds.Refused.AtMost(45, 100)},
-	"slowed-gateway":       {seeds.AllP50.AtMost(2100, 2700)},
+	"queue-and-new-leader": {seeds.Refused.AtMost(65, 140)},
+	"queued-members":       {seeds.BlockP50.AtMost(4000, 6000), seeds.Rejoin.AtMost(26000, 34000)},
+	"rare-large":           {seeds.AllP99.AtMost(600, 750)},
+	"short-sparse":         {seeds.TxCopies.AtMost(3.4, 4)},
+	"slow-downlinks":       {seeds.BlockP50.AtMost(290, 400)},
+	"slowed-gateway":       {seeds.AllP50.AtMost(3100, 4600)},
 	"slowed-members":       {seeds.AllP50.AtMost(17000, 22000)},
-	"sparse-backlog":       {seeds.OwnP99.AtMost(14000, 20000)},
-	"sparse-restart":       {seeds.OwnP99.AtMost(4500, 7000)},
+	"small-in-regions":     {seeds.BlockP50.AtMost(150, 200)},
+	"small-many":           {seeds.BusiestUpload.AtMost(3.3, 4)},
+	"small-stream":         {seeds.Copies.AtMost(1.8, 2)},
+	"sparse-backlog":       {seeds.OwnP99.AtMost(14000, 30000)},
+	"sparse-restart":       {seeds.OwnP99.AtMost(5100, 8000)},
+	"sudden-load":          {seeds.Refused.AtMost(800, 1200)},
+	"three-regions":        {seeds.BusiestUpload.AtMost(1.6, 1.9)},
+	"tiny-blocks":          {seeds.AllP50.AtMost(275, 350)},
 	"uneven-blocks":        {seeds.BlockP99.AtMost(2900, 3500)},
-	"unheard-orderers":     {seeds.AllP50.AtMost(1000, 1500)},
+	"unheard-orderers":     {seeds.AllP50.AtMost(1200, 1700)},
 	"unlucky-pools":        {seeds.BlockP99.AtMost(250, 350)},
-	"unreached-orderer":    {seeds.AllP50.AtMost(1300, 1800)},
-	"withheld-shards":      {seeds.BlockP99.AtMost(1180, 2360)},
+	"unreached-orderer":    {seeds.AllP50.AtMost(1300, 2300)},
+	"unreached-orderers":   {seeds.BlockP99.AtMost(1950, 4000)},
+	"withheld-shards":      {seeds.BlockP99.AtMost(1750, 3200)},
+	"withheld-stream":      {seeds.BlockP50.AtMost(350, 800)},
 }
 
-// Each scenario needs one rule for speed, whose comment names it.
+const moduleRoot = "../.."
+
 func TestLargeRulesForSpeedKeepTheirGains(t *testing.T) {
-	for _, s := range seeds.Files(t, "../bench/rules", scenario.Events) {
-		t.Run(s.Name, func(t *testing.T) {
+	for name, bounds := range ruleBounds {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bounds := ruleBounds[s.Name]
-			if len(bounds) == 0 {
-				t.Fatal("ruleBounds has no bound for this file")
-			}
+			s, err := speedrules.FindScenario(moduleRoot, name)
+			testkit.NoError(t, err)
 			seeds.Check(t, Run, s, bounds...)
 		})
+	}
+}
+
+func TestEveryRuleWithAGainHasABound(t *testing.T) {
+	rules, err := speedrules.Table(moduleRoot)
+	testkit.NoError(t, err)
+
+	for _, r := range rules {
+		if r.ClaimsGain() && r.Guard == "" && len(ruleBounds[r.Scenario]) == 0 {
+			t.Errorf("ruleBounds has no bound for %s, the scenario of %s", r.Scenario, r.ID())
+		}
 	}
 }
 

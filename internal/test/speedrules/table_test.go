@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/internal/files/dirglob"
 	"grapevine/internal/test/seeds"
 	"grapevine/internal/test/testkit"
 )
@@ -119,5 +120,15 @@ func step(n int) bool {
 
 	if _, err := Mutate(filepath.Dir(dir), []Rule{{Dir: filepath.Base(dir), Name: "renamed"}}); err == nil {
 		t.Error("a row applies although the source lacks its name")
+	}
+}
+
+func TestEveryScenarioForRulesHasARow(t *testing.T) {
+	rules := readTable(t)
+	for _, file := range testkit.Must(dirglob.Match(filepath.Join(root, "testnet/bench/rules"), "*.toml")) {
+		name := strings.TrimSuffix(filepath.Base(file), ".toml")
+		if !slices.ContainsFunc(rules, func(r Rule) bool { return r.Scenario == name }) {
+			t.Errorf("no row names %s", file)
+		}
 	}
 }

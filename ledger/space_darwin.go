@@ -14,9 +14,9 @@ func freeSpace(dir string) (uint64, error) {
 	return s.Bavail * uint64(s.Bsize), nil
 }
 
-// freeInodes returns the number of files that can still be created on the file system of dir. It returns the greatest number if
+// reportedInodes returns the number of files that can still be created on the file system of dir. It returns the greatest number if
 // there is no limit, or if it is unknown.
-func freeInodes(dir string) uint64 {
+func reportedInodes(dir string) uint64 {
 	var s syscall.Statfs_t
 	if err := retryInterrupted(func() error { return syscall.Statfs(dir, &s) }); err != nil || s.Files == 0 {
 		return math.MaxUint64

@@ -82,3 +82,22 @@ func TestFreeSpaceInTheFileSystemsUnits(t *testing.T) {
 		}
 	}
 }
+
+func TestFileSystemThatNeverReportsFreeInodes(t *testing.T) {
+	defer func() { statfs = syscall.Statfs }()
+	statfs = func(path string, s *syscall.Statfs_t) error {
+		err := syscall.Statfs(path, s)
+		s.Files, s.Ffree = 1038, 0
+		return err
+	}
+
+	c, dir := newChain(t, genesis.Limits{}), t.TempDir()
+	l := c.open(dir)
+	c.append(l, c.next(2, 1000))
+	if free, needed, err := DiskSpace(dir, c.genesis.BlockLimits()); err != nil || free < needed {
+		t.Errorf("%d bytes are free, and %d needed: %v", free, needed, err)
+	}
+	if err := l.Close(); err != nil {
+		t.Error(err)
+	}
+}

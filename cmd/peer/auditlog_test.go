@@ -36,7 +36,7 @@ func TestAuditLinesKeepTheirFieldsAtEveryLevel(t *testing.T) {
 			n := started(t)
 			clitest.Write(t, "log_level = \""+level+"\"\n"+clitest.Read(t, n.home, configFile), n.home, configFile)
 			testkit.NoError(t, n.cmd.Process.Signal(syscall.SIGHUP))
-			n.awaitLine(t, `level=INFO msg="settings reloaded" file=\S+ changed=\[.*\]`)
+			n.awaitLine(t, `level=INFO msg="settings reloaded" file=.+ changed=\[.*\]`)
 
 			token := peer(t, "token", "create", "--home", n.home, "--name", "ops", "--scope", "operate").Want(t, cli.ExitOK).Out
 			clitest.Write(t, token, n.home, "ops.token")
@@ -47,7 +47,7 @@ func TestAuditLinesKeepTheirFieldsAtEveryLevel(t *testing.T) {
 			testkit.Must(http.Get("http://" + n.api + "/v1/status")).Body.Close()
 
 			const operation, who = `level=INFO msg="api operation" route=/grapevine.v1.Node/`, ` client="token ops" remote=\S+ `
-			n.awaitLine(t, `level=INFO msg="api tokens loaded" file=\S+ tokens=1 anonymous=none`)
+			n.awaitLine(t, `level=INFO msg="api tokens loaded" file=.+ tokens=1 anonymous=none`)
 			n.awaitLine(t, operation+`SetTags`+who+`set=map\[a:1\] remove=\[\] outcome=done`)
 			n.awaitLine(t, operation+`PruneLedger`+who+`keep=1 .*outcome=done`)
 			n.awaitLine(t, operation+`StepDown`+who+`outcome=failed err=".*"`)

@@ -122,7 +122,7 @@ func (r *Replica) answerFrozen(frozen chain.Frozen, unsealed []block.ID, certifi
 	return nil
 }
 
-// answerAll answers the requests for which the core has been frozen.
+// answerAll sends a result to all callers of Freeze that wait for it.
 func (r *Replica) answerAll(result freezeResult) {
 	result.isFrozen = true
 	for _, f := range r.frozen {

@@ -59,7 +59,14 @@ func Open(s Settings, dir string, log *slog.Logger, onChange func(*Policy)) (*Au
 		return nil, err
 	}
 	paths := s.In(dir)
-	a := &Authority{log: auditlog.Logger(log, auditlog.Change), onChange: func(*Policy) {}, turn: make(chan struct{}, 1), tokens: watchedFile{path: paths.TokenFile, tracksInode: true}, cas: watchedFile{path: paths.ClientCAFile}}
+	a := &Authority{
+		log:      auditlog.Logger(log, auditlog.Change),
+		onChange: func(*Policy) {},
+		turn:     make(chan struct{}, 1),
+		tokens:   watchedFile{path: paths.TokenFile, tracksInode: true},
+		cas:      watchedFile{path: paths.ClientCAFile},
+	}
+
 	var err error
 	if a.keyPair, err = openKeyPair(paths, log); err != nil {
 		return nil, err

@@ -15,23 +15,6 @@ import (
 	"grapevine/genesis"
 )
 
-// prunedLedger returns the directory of a closed ledger with the blocks from about height 25 to 60, in several spans. The first span was
-// deleted.
-func (c *blockMaker) prunedLedger(t *testing.T) string {
-	t.Helper()
-	l := c.open(t.TempDir())
-	l.SetKeep(Keep{Blocks: 1000})
-	c.append(l, c.blocks...)
-	c.prune(l, Keep{Blocks: 35}, noLimit)
-	if got := firstsOf(l); got != "[21 31 41 51]" {
-		t.Fatalf("the spans begin at %s", got)
-	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	return l.db.name
-}
-
 // One process at a time has a ledger open, also if the store in the ledger's own directory was deleted, and if the file system keeps no locks
 // of files. The second process changes nothing.
 func TestLargeSpansAreLocked(t *testing.T) {

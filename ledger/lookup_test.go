@@ -93,6 +93,23 @@ func TestLookupWhileABackfillFinishes(t *testing.T) {
 	}
 }
 
+// prunedLedger returns the directory of a closed ledger with the blocks from about height 25 to 60, in several spans. The first span was
+// deleted.
+func (c *blockMaker) prunedLedger(t *testing.T) string {
+	t.Helper()
+	l := c.open(t.TempDir())
+	l.SetKeep(Keep{Blocks: 1000})
+	c.append(l, c.blocks...)
+	c.prune(l, Keep{Blocks: 35}, noLimit)
+	if got := firstsOf(l); got != "[21 31 41 51]" {
+		t.Fatalf("the spans begin at %s", got)
+	}
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return l.db.name
+}
+
 // A request may have thousands of expired transactions. Their look-ups do not each check the files of a damaged span again.
 func TestLookupsInADamagedSpan(t *testing.T) {
 	smallSpans(t)

@@ -75,6 +75,27 @@ class Message extends Uint8Array {
   }
 }
 
+/** Bytes with a private field, which no copy can have. */
+class Sealed extends Uint8Array {
+  #suffix = " private";
+
+  get text() {
+    return this.withSuffix(text(this));
+  }
+
+  /** @param {string} body */
+  withSuffix(body) {
+    return body + this.#suffix;
+  }
+}
+
+/** Bytes that a getter reads. */
+class Letter extends Uint8Array {
+  get text() {
+    return text(this);
+  }
+}
+
 /** Submits a payload in some form, and then changes all that sign reads. @param {Subclass} client @param {string} kind @param {string} payload */
 async function submitAs(client, kind, payload) {
   if (kind === "list") return (await client.submitAll([payload]))[0];
@@ -82,10 +103,17 @@ async function submitAs(client, kind, payload) {
   const blocker = new AbortController();
   if (kind.endsWith("behind a full window")) client.commit(new Uint8Array(16 << 20), { signal: blocker.signal }).catch(() => {});
 
-  const values = { text: payload, buffer: Buffer.from(payload), object: { text: payload }, message: new Message(payload, " tagged") };
+  const values = {
+    text: payload,
+    buffer: Buffer.from(payload),
+    object: { text: payload },
+    message: new Message(payload, " tagged"),
+    labelled: Object.assign(Buffer.from(payload), { suffix: " labelled" }),
+    sealed: new Sealed(Buffer.from(payload)),
+    letter: new Letter(Buffer.from(payload)),
+  };
   const receipt = client.submit(/** @type {Json} */ (values)[kind.split(" ")[0]]);
-  values.buffer.fill(0);
-  values.message.fill(0);
+  for (const reused of [values.buffer, values.message, values.labelled, values.letter]) reused.fill(0);
   if (client instanceof Subclass) values.object.text = "changed"; // no release has copied objects
   client.suffix = " signed later";
 

@@ -6,6 +6,7 @@
 /** @import { Abortable, Answer, Batch, Block, Bytes, Cursor, Entry, Filter, Json, Options, Receipt } from "./types.js" */
 
 import { Commit, commitInOrder, fromBase64, fromHex, Incomplete, own, resultOf, sendCommits, toBase64, toHex } from "./commit.js";
+import { copyOf } from "./payload.js";
 import { answerTimeout, checkTrust, heartbeatTimeout, OtherChain, Peer, PeerError, Peers, Tour, turn } from "./peers.js";
 import { SharedStatus, Sharing } from "./sharing.js";
 import { Slot } from "./window.js";
@@ -401,19 +402,6 @@ function bytesOf(bytes) {
   if (typeof bytes === "string") return new TextEncoder().encode(bytes);
   if (bytes instanceof Uint8Array) return new Uint8Array(bytes);
   throw new TypeError("want a string or a Uint8Array: encode an object with JSON.stringify");
-}
-
-/**
- * Returns a copy of the same class, such as Buffer. It calls no constructor, which may take other arguments than that of Uint8Array.
- * @param {Bytes} bytes @returns {Bytes}
- */
-function copyOf(bytes) {
-  if (typeof bytes === "string") return bytes;
-
-  // The copy inherits the fields of a program's own class from the original, since listing them would also visit each byte.
-  const isBuiltIn = ["Uint8Array", "Buffer"].includes(bytes.constructor.name);
-  const prototype = isBuiltIn ? Object.getPrototypeOf(bytes) : bytes;
-  return Object.setPrototypeOf(new Uint8Array(bytes), prototype);
 }
 
 /**

@@ -122,7 +122,7 @@ package() (
 	ssh-keygen -Y verify -f "$work/allowed_signers" -I publisher -n grapevine-release -s grapevine-*.sha256.sig <grapevine-*.sha256 || return
 	sha256sum --check --quiet ./*.sha256 &&
 		tar -xzf ./*.tar.gz && cd grapevine-*/ || return
-	ls docs/spec/README.md clients/js/{package.json,grapevine.js,commit.js,peers.js,sharing.js,window.js,types.d.ts} examples/{auditlog/auditlog,sqlite/mirror}.py \
+	ls docs/spec/README.md clients/js/{package.json,grapevine.js,commit.js,payload.js,peers.js,sharing.js,window.js,types.d.ts} examples/{auditlog/auditlog,sqlite/mirror}.py \
 		clients/python/{pyproject.toml,grapevine/{__init__.py,_peers.py,_sharing.py,_window.py,py.typed}} >/dev/null || return
 	scripts/testnet.sh up -n 1 || return
 	bin/peer tx submit 'by the archive' --wait --dir .testnet --key .testnet/client.key || code=$?

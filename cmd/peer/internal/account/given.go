@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"grapevine/internal/text/errkind"
 	"grapevine/internal/text/logline"
@@ -17,6 +18,8 @@ type givenFile struct {
 	log          Log
 	starts       []start
 	containers   []container
+	replaced     string // the peer that ran on the machine before it was initialized again; its lines are left out
+	latest       time.Time
 	read, unread int // lines
 }
 
@@ -39,7 +42,7 @@ func readGivenFile(path string) (*givenFile, error) {
 
 	if sign := f.signOfSeveralPeers(); sign != "" {
 		const text = "%s has the lines of several peers, since %s: give a file for each peer, as from docker compose logs SERVICE or " +
-			"kubectl logs POD, or from journalctl --since TIME if a machine was initialized again"
+			"kubectl logs POD"
 		return nil, errkind.Refusedf(text, path, sign)
 	}
 	return f, nil
@@ -64,16 +67,29 @@ func (f *givenFile) add(raw []byte) {
 		return
 	}
 	f.read++
-	f.log.add(line)
 
 	var s start
 	isStart := line.Msg == logline.NodeStarted && line.Decode(&s) == nil
+	if isStart && f.isReplacedBy(s) {
+		f.replaced, f.log, f.starts = f.log.ID, Log{}, nil
+	}
 	if isStart {
 		f.starts = append(f.starts, s)
+	}
+
+	f.log.add(line)
+	if line.Time.After(f.latest) {
+		f.latest = line.Time
 	}
 	if isOfPeer := isStart || line.Fact != nil; isOfPeer { // other containers may log JSON too
 		f.noteContainer(raw, s.Peer)
 	}
+}
+
+// isReplacedBy reports whether another peer starts after all earlier lines, as on a machine that was initialized again.
+func (f *givenFile) isReplacedBy(s start) bool {
+	isAnother := f.log.ID != "" && s.Peer != "" && s.Peer != f.log.ID
+	return isAnother && s.Time.After(f.latest)
 }
 
 // sortByTime undoes the order in which the parts of a log were joined.
@@ -83,6 +99,12 @@ func (f *givenFile) sortByTime() {
 	if len(f.starts) > 0 {
 		f.log.firstStart = &f.starts[0]
 	}
+}
+
+// replacedText says which peer's lines were left out.
+func (f *givenFile) replacedText() string {
+	const text = "%s: only the lines since %s count, when %s replaces %s: if both have run together, give a file for each"
+	return fmt.Sprintf(text, f.path, f.log.Began.Format(time.RFC3339), f.log.ID, f.replaced)
 }
 
 // unreadText counts the lines that were left out.

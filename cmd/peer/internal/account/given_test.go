@@ -28,16 +28,18 @@ func TestAFileOfSeveralPeersIsRefused(t *testing.T) {
 	fetched := func(second float64, height uint64) string { return acceptedBy("catch-up", second, height) }
 
 	for name, c := range map[string]struct{ log, cause string }{
-		"cat":                         {started(0, "a") + accepted(1) + started(0, "b") + accepted(1), "both a and b start"},
-		"compose":                     {"a  | " + started(0, "a") + "b  | " + started(0, "b") + "a  | " + accepted(1), "both a and b start"},
-		"tails without starts":        {accepted(1, 2) + pushed(3, 2), "block 2 is accepted twice"},
-		"a tail and a whole log":      {accepted(2) + started(0, "b") + pushed(3, 2), "block 2 is accepted twice"},
-		"tails with one restart":      {pushed(1, 1) + pushed(1.05, 1) + started(2, "c"), "block 1 is accepted twice"},
-		"tails of slow pulls":         {pulled(1, 1) + pulled(5, 2) + pulled(3, 1) + pulled(7, 2), "block 2 is accepted twice"},
-		"compose, no common height":   {"a-1  | " + accepted(1) + "b-1  | " + accepted(2), "both a-1 and b-1"},
-		"compose in colour":           {"\x1b[36ma  | \x1b[0m" + accepted(1) + "\x1b[33mb  | \x1b[0m" + accepted(2), "both a and b"},
-		"kubectl, one restart":        {"[pod/a/peer] " + accepted(1) + "[pod/b/peer] " + started(2, "x") + "[pod/b/peer] " + fetched(3, 1), "both pod/a and pod/b"},
-		"a machine initialized twice": {started(0, "a") + accepted(1) + started(5, "b"), "journalctl --since"},
+		"cat":                       {started(0, "a") + accepted(1) + started(0, "b") + accepted(1), "both a and b start"},
+		"compose":                   {"a  | " + started(0, "a") + "b  | " + started(0, "b") + "a  | " + accepted(1), "both a and b start"},
+		"tails without starts":      {accepted(1, 2) + pushed(3, 2), "block 2 is accepted twice"},
+		"a tail and a whole log":    {accepted(2) + started(0, "b") + pushed(3, 2), "block 2 is accepted twice"},
+		"tails with one restart":    {pushed(1, 1) + pushed(1.05, 1) + started(2, "c"), "block 1 is accepted twice"},
+		"tails of slow pulls":       {pulled(1, 1) + pulled(5, 2) + pulled(3, 1) + pulled(7, 2), "block 2 is accepted twice"},
+		"compose, no common height": {"a-1  | " + accepted(1) + "b-1  | " + accepted(2), "both a-1 and b-1"},
+		"compose in colour":         {"\x1b[36ma  | \x1b[0m" + accepted(1) + "\x1b[33mb  | \x1b[0m" + accepted(2), "both a and b"},
+		"kubectl, one restart":      {"[pod/a/peer] " + accepted(1) + "[pod/b/peer] " + started(2, "x") + "[pod/b/peer] " + fetched(3, 1), "both pod/a and pod/b"},
+		"cat, with a newcomer":      {started(0, "a") + accepted(1, 9) + started(5, "b"), "both a and b start"},
+		"compose, with a newcomer":  {"a  | " + started(0, "a") + "b  | " + started(5, "b") + "a  | " + accepted(6), "both a and b"},
+		"merged, with a newcomer":   {started(0, "a") + started(5, "b") + pushed(6, 1) + pushed(6.2, 1), "block 1 is accepted twice"},
 
 		"a reset without its start":           {accepted(1, 2) + fetched(9, 1) + fetched(9.001, 2) + accepted(10), ""},
 		"two resets after one block":          {accepted(1) + pulled(3, 1) + pulled(5, 1) + accepted(6), ""},
@@ -62,6 +64,19 @@ func TestAFileOfSeveralPeersIsRefused(t *testing.T) {
 		if c.cause != "" && !strings.Contains(fmt.Sprint(err), c.cause) {
 			t.Errorf("%s: got the error %v, want %q", name, err, c.cause)
 		}
+	}
+}
+
+func TestOnlyTheLastPeerOfAMachineCounts(t *testing.T) {
+	log := started(0, "a") + accepted(1, 2) + started(5, "b") + acceptedBy("catch-up", 6, 1)
+	_, paths := write(t, map[string]string{"a.log": log})
+	r := testkit.Must(ReadFiles(paths))
+
+	if len(r.Logs) != 1 || r.Logs[0].ID != "b" || len(r.Blocks) != 1 || r.Blocks[0].Facts[0].Via.String() != "catch-up" {
+		t.Errorf("got the logs %+v and the blocks %+v, want only what b has logged", r.Logs, r.Blocks)
+	}
+	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "b replaces a") {
+		t.Errorf("got the warnings %q, want one that names both peers", r.Warnings)
 	}
 }
 

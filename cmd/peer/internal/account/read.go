@@ -65,6 +65,9 @@ func ReadFiles(paths []string) (*Run, error) {
 		if file.unread > 0 {
 			warnings = append(warnings, file.unreadText())
 		}
+		if file.replaced != "" {
+			warnings = append(warnings, file.replacedText())
+		}
 		sources = append(sources, &source{paths: []string{path}, log: &file.log})
 	}
 	sources = joinFilesOfOnePeer(sources)

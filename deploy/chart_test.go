@@ -166,7 +166,7 @@ func TestChartMountsTheAPISecrets(t *testing.T) {
 	}
 }
 
-// kubectl drain refuses pods with an emptyDir. Pruning a full volume needs one, since the root file system is read-only.
+// kubectl drain refuses pods with an emptyDir. Pruning a full volume needs one if /dev/shm is too small.
 func TestChartHasLocalStorageOnlyOnRequest(t *testing.T) {
 	prepared(t)
 	plain, err := render()
@@ -177,6 +177,23 @@ func TestChartHasLocalStorageOnlyOnRequest(t *testing.T) {
 	for _, text := range []string{"name: tmp", "emptyDir", "mountPath: /tmp"} {
 		if !strings.Contains(pruning, text) || strings.Contains(plain, text) {
 			t.Errorf("want %s with persistence.tmp, and not without it", text)
+		}
+	}
+}
+
+func TestChartGivesThePeerAWritableTemporaryDirectory(t *testing.T) {
+	prepared(t)
+	for values, wantsSharedMemory := range map[string]bool{
+		"settings.keep=1Gi":                               true,
+		"extraEnv[0].name=GOGC,extraEnv[0].value=off":     true,
+		"extraEnv[0].name=TMPDIR,extraEnv[0].value=/home": false,
+		"persistence.tmp=true":                            false,
+		"securityContext.readOnlyRootFilesystem=false":    false,
+	} {
+		rendered, err := render("--set", values)
+		must(t, err)
+		if got := strings.Contains(rendered, "{name: TMPDIR, value: /dev/shm}"); got != wantsSharedMemory {
+			t.Errorf("%s: TMPDIR is /dev/shm: %t, want %t", values, got, wantsSharedMemory)
 		}
 	}
 }

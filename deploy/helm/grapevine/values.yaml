@@ -39,7 +39,7 @@ extraEnv: []
 persistence:
   size: 20Gi
   storageClass: "" # "": the cluster's default
-  tmp: false # an emptyDir at /tmp, to prune a full volume; kubectl drain refuses pods that have one
+  tmp: false # an emptyDir at /tmp, if /dev/shm is too small to prune a full volume; kubectl drain refuses pods that have one
 
 # A volume with files of peer ledger export, such as {nfs: {server: …, path: …}}. Each pod imports them before it starts.
 importVolume: {}

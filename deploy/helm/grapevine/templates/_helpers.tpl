@@ -45,6 +45,13 @@ resources: {{- toYaml .Values.resources | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 
+{{/* Not empty if the peer cannot write to /tmp, and the values name no other place. */}}
+{{- define "grapevine.lacksTmp" -}}
+{{- $hasPlace := .Values.persistence.tmp -}}
+{{- range .Values.extraEnv }}{{ if eq .name "TMPDIR" }}{{ $hasPlace = true }}{{ end }}{{ end -}}
+{{- if and (.Values.securityContext).readOnlyRootFilesystem (not $hasPlace) }}true{{ end -}}
+{{- end }}
+
 {{/* The bytes of a size with a unit, as Kubernetes or the peer spells it. It is 0 for any other value. */}}
 {{- define "grapevine.bytes" -}}
 {{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}

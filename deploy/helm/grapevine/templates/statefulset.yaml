@@ -83,6 +83,9 @@ spec:
                 fieldRef:
                   fieldPath: metadata.name
             {{- include "grapevine.settings" . | trim | nindent 12 }}
+            {{- if include "grapevine.lacksTmp" . }}
+            - {name: TMPDIR, value: /dev/shm} # every pod has it, and kubectl drain does not object
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

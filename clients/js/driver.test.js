@@ -44,6 +44,10 @@ class Subclass extends grapevine.Client {
   /** @param {any} value @param {{signal?: AbortSignal, isDefault?: boolean}} options @returns {Promise<any>} */
   async sign(value, options = { isDefault: true }) {
     if (!options.isDefault) throw new Error("sign has got options that the program has not given");
+    if (value instanceof Frame) {
+      value.stamp();
+      return super.sign(value);
+    }
     const tx = await super.sign(`${value.text ?? value}${this.suffix}`); // only a Buffer gives its bytes as text
     return tx.buffer; // commit takes that too
   }
@@ -80,12 +84,16 @@ class Sealed extends Uint8Array {
   #suffix = " private";
 
   get text() {
-    return this.withSuffix(text(this));
+    return text(this) + this.#suffix;
   }
+}
 
-  /** @param {string} body */
-  withSuffix(body) {
-    return body + this.#suffix;
+/** Bytes that sign changes through a method, and then signs as they are. */
+class Frame extends Uint8Array {
+  view = new DataView(this.buffer);
+
+  stamp() {
+    this.view.setUint8(this.length - 1, "!".charCodeAt(0));
   }
 }
 
@@ -101,7 +109,7 @@ async function submitAs(client, kind, payload) {
   if (kind === "list") return (await client.submitAll([payload]))[0];
 
   const blocker = new AbortController();
-  if (kind.endsWith("behind a full window")) client.commit(new Uint8Array(16 << 20), { signal: blocker.signal }).catch(() => {});
+  if (kind.endsWith("behind a full window")) client.commit(new Uint8Array(16 << 20), { signal: blocker.signal, isSigned: true }).catch(() => {});
 
   const values = {
     text: payload,
@@ -110,10 +118,13 @@ async function submitAs(client, kind, payload) {
     message: new Message(payload, " tagged"),
     labelled: Object.assign(Buffer.from(payload), { suffix: " labelled" }),
     sealed: new Sealed(Buffer.from(payload)),
+    frame: new Frame(Buffer.from(`${payload}?`)),
     letter: new Letter(Buffer.from(payload)),
   };
   const receipt = client.submit(/** @type {Json} */ (values)[kind.split(" ")[0]]);
-  for (const reused of [values.buffer, values.message, values.labelled, values.letter]) reused.fill(0);
+  values.buffer.fill(0);
+  const mayReadTheOriginalLater = client instanceof Pausing && !kind.endsWith("behind a full window");
+  if (!mayReadTheOriginalLater) for (const name of ["message", "labelled", "sealed", "frame", "letter"]) values[name].fill(0);
   if (client instanceof Subclass) values.object.text = "changed"; // no release has copied objects
   client.suffix = " signed later";
 

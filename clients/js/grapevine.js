@@ -6,7 +6,7 @@
 /** @import { Abortable, Answer, Batch, Block, Bytes, Cursor, Entry, Filter, Json, Options, Receipt } from "./types.js" */
 
 import { Commit, commitInOrder, fromBase64, fromHex, Incomplete, own, resultOf, sendCommits, toBase64, toHex } from "./commit.js";
-import { copyOf } from "./payload.js";
+import { copyOf, hasMembers } from "./payload.js";
 import { answerTimeout, checkTrust, heartbeatTimeout, OtherChain, Peer, PeerError, Peers, Tour, turn } from "./peers.js";
 import { SharedStatus, Sharing } from "./sharing.js";
 import { Slot } from "./window.js";
@@ -102,8 +102,8 @@ export class Client {
   }
 
   /**
-   * A subclass may override sign, so that gets the payload in its own class, and at once if the window has room. Bytes are copied first, since
-   * the caller may reuse its buffer. Only they wait for room before they are signed, so that the wait costs no lifetime.
+   * A subclass may override sign, so that gets the payload in its own class, and at once if the window has room. A plain buffer is copied
+   * first, since the caller may reuse it. Only bytes wait for room before they are signed, as a copy, so that the wait costs no lifetime.
    * @param {Bytes} payload @param {Abortable} [options]
    */
   async submit(payload, options) {
@@ -111,13 +111,14 @@ export class Client {
     const isBytes = typeof payload === "string" || payload instanceof Uint8Array;
     if (!isBytes) return this.commit(await this.sign(payload, optionsFor(this.sign)), optionsFor(this.commit));
 
-    const copy = copyOf(payload);
-    const slot = new Slot([txOverhead + sizeOf(copy)]);
+    const slot = new Slot([txOverhead + sizeOf(payload)]);
     const entry = this.#enter(slot, options?.signal);
+    const needsCopy = !slot.hasRoom || !hasMembers(payload);
+    if (needsCopy) payload = copyOf(payload);
     if (!slot.hasRoom) await entry;
 
     try {
-      const tx = await this.sign(copy, optionsFor(this.sign));
+      const tx = await this.sign(payload, optionsFor(this.sign));
       return await this.#handToCommit(tx, slot, optionsFor(this.commit));
     } finally {
       this.#peers.window.leave(slot);

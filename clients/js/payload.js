@@ -1,53 +1,29 @@
-// Copies a payload for the method sign of a subclass, which may read the payload's class and fields as well as its bytes.
+// The method sign of a subclass may use a payload's class and fields as well as its bytes. So only a plain buffer can be replaced by a copy
+// without a difference.
 
-/** Listing the fields of an array also visits each byte, so longer ones are assumed to have some. */
+/** Listing the fields of an array also visits each byte, so those of longer ones stay unknown. */
 const maxListedBytes = 1024;
 
 /**
- * Returns a copy of the same class, such as Buffer. It calls no constructor, which may take other arguments than that of Uint8Array.
+ * Reports whether a payload is known to be more than its bytes: it has a class of the program, or fields.
+ * @param {string | Uint8Array} bytes
+ */
+export function hasMembers(bytes) {
+  if (typeof bytes === "string") return false;
+
+  const isBuiltIn = ["Uint8Array", "Buffer"].includes(bytes.constructor.name);
+  if (!isBuiltIn) return true;
+  return bytes.length <= maxListedBytes && Reflect.ownKeys(bytes).length > bytes.length;
+}
+
+/**
+ * Returns a copy of the same class, which inherits any public fields from the original. It calls no constructor, which may take other
+ * arguments than that of Uint8Array.
  * @param {string | Uint8Array} bytes @returns {string | Uint8Array}
  */
 export function copyOf(bytes) {
   if (typeof bytes === "string") return bytes;
 
-  const copy = new Uint8Array(bytes);
-  if (!isBuiltIn(bytes)) return Object.setPrototypeOf(copy, membersOf(bytes, copy));
-
-  const mayHaveFields = bytes.length > maxListedBytes || Object.keys(bytes).length > bytes.length;
-  return Object.setPrototypeOf(copy, mayHaveFields ? bytes : Object.getPrototypeOf(bytes));
-}
-
-/** @param {object} object */
-function isBuiltIn(object) {
-  return ["Uint8Array", "Buffer"].includes(object.constructor.name);
-}
-
-/**
- * Returns a prototype that gives the copy all members of the original. Only the original has the private fields, so the methods and getters of
- * a program's own class run on it, unless the program has changed its bytes.
- * @param {Uint8Array} original @param {Uint8Array} copy
- */
-function membersOf(original, copy) {
-  return new Proxy(original, {
-    get(_, name) {
-      const runsOnOriginal = isDefinedByProgram(original, name) && areEqual(original, copy);
-      if (!runsOnOriginal) return Reflect.get(original, name, copy);
-
-      const member = Reflect.get(original, name);
-      return typeof member === "function" ? member.bind(original) : member;
-    },
-  });
-}
-
-/** @param {Uint8Array} bytes @param {string | symbol} name */
-function isDefinedByProgram(bytes, name) {
-  let prototype = Object.getPrototypeOf(bytes);
-  while (!isBuiltIn(prototype) && !Object.hasOwn(prototype, name)) prototype = Object.getPrototypeOf(prototype);
-  return name !== "constructor" && !isBuiltIn(prototype);
-}
-
-/** @param {Uint8Array} first @param {Uint8Array} second */
-function areEqual(first, second) {
-  const [a, b] = [new Uint8Array(first), new Uint8Array(second)]; // without the members that a program may override
-  return a.length === b.length && a.every((byte, i) => byte === b[i]);
+  const mayHaveFields = bytes.length > maxListedBytes || hasMembers(bytes);
+  return Object.setPrototypeOf(new Uint8Array(bytes), mayHaveFields ? bytes : Object.getPrototypeOf(bytes));
 }

@@ -10,7 +10,7 @@ import (
 // the program changes the argument and the suffix as soon as the call returns. Go has no such case, since embedding overrides no method.
 //
 // The subclass "encoding" relies on releases 0.7.0 and 0.9.0: sign is called at once, with the argument's class, and keeps its default options.
-// The subclass "pausing" relies on 0.8.0: sign gets a copy, and shares options with commit.
+// The subclass "pausing" relies on 0.8.0: sign gets a copy of a plain buffer, and shares options with commit.
 func TestLargeSubmitHandsItsArgumentToTheSignOfASubclass(t *testing.T) {
 	w, drivers := newWorld(t), startDrivers(t)
 	for _, c := range []struct{ language, subclass, kind, suffix string }{
@@ -20,6 +20,7 @@ func TestLargeSubmitHandsItsArgumentToTheSignOfASubclass(t *testing.T) {
 		{"js", "encoding", "buffer behind a full window", " signed later"},
 		{"js", "encoding", "object behind a full window", " signed"},
 		{"js", "encoding", "sealed", " private signed"},
+		{"js", "encoding", "frame", "!"},
 		{"js", "encoding", "letter behind a full window", " signed later"},
 		{"js", "encoding", "list", ""}, // a list is signed as a whole, without sign
 		{"js", "pausing", "buffer", " signed"},
@@ -27,7 +28,8 @@ func TestLargeSubmitHandsItsArgumentToTheSignOfASubclass(t *testing.T) {
 		{"js", "pausing", "object", " signed"},
 		{"js", "pausing", "message", " tagged"},
 		{"js", "pausing", "labelled", " labelled"},
-		{"js", "pausing", "letter", " signed"},
+		{"js", "pausing", "message behind a full window", " tagged"},
+		{"js", "pausing", "labelled behind a full window", " labelled"},
 		{"python", "encoding", "text", " signed"},
 		{"python", "encoding", "text that is no UTF-8", " signed"},
 		{"python", "encoding", "buffer", " signed"},

@@ -64,6 +64,7 @@ type Case struct {
 type hostilePeer struct {
 	host         *p2p.Host
 	genesis      *genesis.Genesis
+	expiry       uint64 // for its transactions; honest peers would ignore expired ones
 	decoder      message.Decoder
 	misbehaviour *Case
 	done         <-chan struct{} // closed when the case ends
@@ -73,7 +74,7 @@ type hostilePeer struct {
 }
 
 // join starts a case's malicious peers, which dial all honest peers. Stop ends them.
-func join(ctx context.Context, c *Case, g *genesis.Genesis, peers []string) (ids []string, stop func() error, err error) {
+func join(ctx context.Context, c *Case, g *genesis.Genesis, expiry uint64, peers []string) (ids []string, stop func() error, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all errgroup.Group
 	stop = func() error {
@@ -85,7 +86,7 @@ func join(ctx context.Context, c *Case, g *genesis.Genesis, peers []string) (ids
 		if c.runRaw != nil {
 			id, err = startRaw(ctx, c, g, peers, &all)
 		} else {
-			id, err = start(ctx, c, g, peers, &all)
+			id, err = start(ctx, c, g, expiry, peers, &all)
 		}
 		if err != nil {
 			return nil, stop, fmt.Errorf("starting a malicious peer: %w", err)
@@ -96,7 +97,7 @@ func join(ctx context.Context, c *Case, g *genesis.Genesis, peers []string) (ids
 }
 
 // start starts a malicious peer that is a p2p host.
-func start(ctx context.Context, c *Case, g *genesis.Genesis, peers []string, all *errgroup.Group) (string, error) {
+func start(ctx context.Context, c *Case, g *genesis.Genesis, expiry uint64, peers []string, all *errgroup.Group) (string, error) {
 	initial := chain.AtGenesis(g)
 	host, err := p2p.Listen(p2p.Config{
 		Key: sig.Generate(), Network: p2p.Network{ID: g.ID(), Name: g.ChainID, State: func() *chain.State { return initial }}, Bootstrap: peers, Software: "adversary",
@@ -105,7 +106,7 @@ func start(ctx context.Context, c *Case, g *genesis.Genesis, peers []string, all
 	if err != nil {
 		return "", err
 	}
-	h := &hostilePeer{host: host, genesis: g, decoder: message.Decoder{Limits: g.BlockLimits()}, misbehaviour: c, done: ctx.Done()}
+	h := &hostilePeer{host: host, genesis: g, expiry: expiry, decoder: message.Decoder{Limits: g.BlockLimits()}, misbehaviour: c, done: ctx.Done()}
 	all.Go(func() error { return host.Run(ctx, h) })
 	all.Go(func() error {
 		if c.run != nil {
@@ -220,13 +221,13 @@ func compare(*hostilePeer) message.Message {
 
 // unasked returns a reply to a Fetch that was never sent.
 func unasked(h *hostilePeer) message.Message {
-	tx := sig.Generate().SignTx(h.genesis.ID(), block.TxFields{Nonce: rand.Uint64(), Expiry: 1000, Payload: make([]byte, 1000)})
+	tx := sig.Generate().SignTx(h.genesis.ID(), block.TxFields{Nonce: rand.Uint64(), Expiry: h.expiry, Payload: make([]byte, 1000)})
 	return &message.FetchReply{RequestID: rand.Uint32(), Block: tx.ID(), Indexes: []uint32{0}, Txs: []*block.Tx{tx}}
 }
 
 // wrongBatch returns a transaction with an invalid signature.
-func wrongBatch(*hostilePeer) message.Message {
-	f := block.TxFields{Sender: sig.Generate().Public(), Nonce: rand.Uint64(), Expiry: 1000}
+func wrongBatch(h *hostilePeer) message.Message {
+	f := block.TxFields{Sender: sig.Generate().Public(), Nonce: rand.Uint64(), Expiry: h.expiry}
 	return &message.Txs{Txs: []*block.Tx{f.WithSignature(block.Signature{1})}}
 }
 
@@ -318,7 +319,7 @@ func stale(ctx context.Context, h *hostilePeer) {
 
 // validTx returns a valid transaction.
 func (h *hostilePeer) validTx(key sig.Key) *block.Tx {
-	return key.SignTx(h.genesis.ID(), block.TxFields{Nonce: rand.Uint64(), Expiry: 1000})
+	return key.SignTx(h.genesis.ID(), block.TxFields{Nonce: rand.Uint64(), Expiry: h.expiry})
 }
 
 // stopReading stops reading the catch-up lane at its first message.

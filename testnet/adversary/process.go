@@ -20,6 +20,7 @@ import (
 type crowdOrder struct {
 	Case    string
 	Genesis string   // path of the file
+	Expiry  uint64   // of their transactions
 	Peers   []string // multiaddrs of the honest peers
 }
 
@@ -39,7 +40,7 @@ func RunCrowd(ctx context.Context, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	ids, stop, err := join(ctx, &cases[i], g, order.Peers)
+	ids, stop, err := join(ctx, &cases[i], g, order.Expiry, order.Peers)
 	if err == nil {
 		err = json.NewEncoder(out).Encode(ids)
 	}

@@ -134,7 +134,7 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 		row.Undisturbed = millis(calm)
 	}
 	before := h.memory()
-	ids, stop, err := h.join(ctx, c)
+	ids, stop, err := h.join(ctx, c, expiry)
 	if err != nil {
 		return row, errors.Join(err, stop())
 	}
@@ -175,11 +175,11 @@ func (h *honestNetwork) genesisPath() string {
 }
 
 // join starts a case's malicious peers. Stop ends them.
-func (h *honestNetwork) join(ctx context.Context, c *Case) (ids []string, stop func() error, err error) {
+func (h *honestNetwork) join(ctx context.Context, c *Case, expiry uint64) (ids []string, stop func() error, err error) {
 	if c.Peers >= crowd && len(h.cfg.CrowdCommand) > 0 {
-		return joinAsProcess(ctx, h.cfg.CrowdCommand, crowdOrder{c.Name, h.genesisPath(), h.addrs})
+		return joinAsProcess(ctx, h.cfg.CrowdCommand, crowdOrder{c.Name, h.genesisPath(), expiry, h.addrs})
 	}
-	return join(ctx, c, h.genesis, h.addrs)
+	return join(ctx, c, h.genesis, expiry, h.addrs)
 }
 
 // finish stops a case's malicious peers, and adds the state of the honest ones to its row.

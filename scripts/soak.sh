@@ -243,7 +243,7 @@ rules() {
 	(($# < 3)) || die "--rules wants nothing after the pattern, not $3"
 	[[ $count =~ ^[1-9][0-9]{0,3}$ ]] || die "--rules wants how many seeds, not $count"
 	cd internal/test/speedrules # go test then prints the table without -v
-	exec go test -count=1 -run "^TestCampaign/${2-}" -timeout 0 -seeds "$count" -first-seed "$(date +%s)"
+	exec go test -count=1 -run "^TestCampaign/(${2-})" -timeout 0 -seeds "$count" -first-seed "$(date +%s)"
 }
 
 database=${GOVULNDB:-https://vuln.go.dev}

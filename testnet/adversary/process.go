@@ -20,7 +20,7 @@ import (
 type crowdOrder struct {
 	Case    string
 	Genesis string   // path of the file
-	Expiry  uint64   // of their transactions
+	Expiry  uint64   // height at which the malicious peers' transactions expire
 	Peers   []string // multiaddrs of the honest peers
 }
 

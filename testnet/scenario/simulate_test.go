@@ -68,7 +68,8 @@ func seeds(t *testing.T) (from, to uint64) {
 	return from, to
 }
 
-// playRandom reports all breaches but false deaths, which it logs.
+// playRandom runs a scenario, and fails the test if a check fails. It only logs a false death: a running peer that the failure detector has
+// declared dead.
 func playRandom(t *testing.T, seed uint64) (hasFalseDeath bool) {
 	s := scenario.Random(seed)
 	p, err := s.Plan()

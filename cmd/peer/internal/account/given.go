@@ -101,7 +101,7 @@ func (f *givenFile) sortByTime() {
 	}
 }
 
-// replacedText says which peer's lines were left out.
+// replacedText returns the warning that the lines of the machine's earlier peer were left out.
 func (f *givenFile) replacedText() string {
 	const text = "%s: only the lines since %s count, when %s replaces %s: if both have run together, give a file for each"
 	return fmt.Sprintf(text, f.path, f.log.Began.Format(time.RFC3339), f.log.ID, f.replaced)

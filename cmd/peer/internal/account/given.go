@@ -42,7 +42,7 @@ func readGivenFile(path string) (*givenFile, error) {
 
 	if sign := f.signOfSeveralPeers(); sign != "" {
 		const text = "%s has the lines of several peers, since %s: give a file for each peer, as from docker compose logs SERVICE or " +
-			"kubectl logs POD"
+			"kubectl logs POD, or from journalctl --since TIME if a machine was initialized again"
 		return nil, errkind.Refusedf(text, path, sign)
 	}
 	return f, nil

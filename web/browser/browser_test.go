@@ -136,9 +136,7 @@ func markup(t *testing.T, p *page) {
 func client(t *testing.T, p *page, api string) {
 	text := strings.ReplaceAll(read(t, "../../docs/clients.md"), "127.0.0.1:9700", api)
 	var program strings.Builder
-	for _, module := range []string{"window", "peers", "sharing", "commit", "grapevine"} {
-		program.WriteString(read(t, "../../clients/js/"+module+".js"))
-	}
+	program.WriteString(withImports(t, "grapevine.js", map[string]bool{}))
 	for _, block := range regexp.MustCompile("(?ms)^```js\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
 		program.WriteString(block[1])
 	}
@@ -149,6 +147,22 @@ func client(t *testing.T, p *page, api string) {
 	if !slices.ContainsFunc(p.said, func(line string) bool { return strings.Contains(line, " committed in block ") }) {
 		t.Errorf("it said %q: want that it is committed", p.said)
 	}
+}
+
+// withImports returns a module of the JavaScript client, after those that it imports and that are not yet included.
+func withImports(t *testing.T, module string, included map[string]bool) string {
+	if included[module] {
+		return ""
+	}
+	included[module] = true
+
+	var program strings.Builder
+	source := read(t, "../../clients/js/"+module)
+	for _, imported := range regexp.MustCompile(`(?m)^import .* from "\./(.+)";$`).FindAllStringSubmatch(source, -1) {
+		program.WriteString(withImports(t, imported[1], included))
+	}
+	program.WriteString(source)
+	return program.String()
 }
 
 // killed kills a peer, and waits until the page says so, above all else and in the list.

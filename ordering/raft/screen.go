@@ -117,6 +117,16 @@ func (l *raftLog) contradicts(index, term uint64) bool {
 	return err == nil && own != term && index <= l.hard.GetCommit()
 }
 
+// baseOmits reports whether the log's base covers an entry's index, but ends below the entry's block. Then the base is forged, or the
+// entry is. An orderer with such a base would confirm the entry, and never sign its block.
+func (l *raftLog) baseOmits(e *raftpb.Entry) bool {
+	if e.GetIndex() > l.base.Index {
+		return false
+	}
+	h := fromRaft(e).Header
+	return h != nil && h.Height > l.base.Tip.Height
+}
+
 // overlap returns how many of the first entries of an append the log has. It returns false if the append contradicts a
 // committed entry, or has another entry with the same index and term. Without a faulty orderer neither happens.
 func (l *raftLog) overlap(m *raftpb.Message) (known int, agrees bool) {
@@ -128,7 +138,7 @@ func (l *raftLog) overlap(m *raftpb.Message) (known int, agrees bool) {
 	}
 	for _, e := range m.GetEntries() {
 		index := e.GetIndex()
-		if l.contradicts(index, e.GetTerm()) {
+		if l.contradicts(index, e.GetTerm()) || l.baseOmits(e) {
 			return known, false
 		}
 		if index > l.base.Index {

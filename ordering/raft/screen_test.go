@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -82,6 +83,44 @@ func TestForgedTimesInACompactedLog(t *testing.T) {
 	if !w.runUntil(time.Second, func() bool { return victim.core.log.base.Term == m.GetTerm() }) {
 		t.Fatal("the victim has not compacted the forged entries")
 	}
+	if w.check.live(); w.check.failure != "" {
+		t.Error(w.check.failure)
+	}
+}
+
+// A faulty orderer sends a snapshot that has the index and the term of an unsealed block's entry, but ends below that block. Its receiver
+// seems to have the entry, and the others need its signature.
+func TestForgedSnapshotHidesABlock(t *testing.T) {
+	w, leader := runningWorld(4)
+	faulty, _ := w.followers(leader)
+	faulty.crash()
+
+	// A snapshot's index may exceed its number of blocks by its term, which the faulty orderer raises.
+	w.tell(faulty, leader, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), Term: new(uint64(100))})
+	w.run(5 * time.Second)
+	leader = w.leader()
+	leader.idle = true
+	w.run(time.Second)
+
+	victim := w.peers[slices.IndexFunc(w.peers, func(p *peer) bool { return p != leader && p != faulty })]
+	w.check.thief, w.links.side[victim.index] = faulty.index, 1
+	leader.idle = false
+	leader.propose(leader.core.sealed)
+	w.run(500 * time.Millisecond)
+
+	log := leader.core.log
+	hidden := fromRaft(log.entry(log.last()))
+	if hidden.Index <= victim.core.log.last() || hidden.Header == nil {
+		t.Fatal("the leader has no block that the victim lacks")
+	}
+	base := Base{Index: hidden.Index, Term: hidden.Term, Tip: victim.core.sealed}
+	w.tell(faulty, victim, &raftpb.Message{Type: raftpb.MsgSnap.Enum(), Term: new(hidden.Term + 1), Snapshot: base.snapshot(nil)})
+	w.run(100 * time.Millisecond)
+	if victim.core.log.base != base {
+		t.Fatal("the victim has not taken the snapshot")
+	}
+
+	clear(w.links.side)
 	if w.check.live(); w.check.failure != "" {
 		t.Error(w.check.failure)
 	}

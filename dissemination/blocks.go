@@ -203,6 +203,10 @@ func (t *blockTable) rejectAbove(height uint64) {
 		if b.header.Height <= height {
 			continue
 		}
+		if b.proposed != nil {
+			b.proposed <- errDiscarded
+			b.proposed = nil
+		}
 		if b.checked, b.seal = nil, nil; !b.announced {
 			t.removeLocked(b)
 		}

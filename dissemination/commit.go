@@ -22,9 +22,22 @@ import (
 // errHeightTaken means that there is already a block at the height: the proposed block or another one.
 var errHeightTaken = errors.New("there is a block at this height already")
 
+// errDiscarded means that the loop has discarded a proposed block, like all blocks above the tip, because the rules have changed.
+var errDiscarded = errors.New("the block was discarded")
+
 // Propose disseminates a block that this peer has created and signed, and returns when the block is durable in this
 // peer's ledger.
 func (d *Driver) Propose(ctx context.Context, b *block.Block) error {
+	// The ledger has a closing block before the loop has its rules. So a block that follows them can reach the loop too early.
+	for {
+		if err := d.proposeOnce(ctx, b); !errors.Is(err, errDiscarded) {
+			return err
+		}
+	}
+}
+
+// proposeOnce is Propose, but returns errDiscarded if the block has to be proposed again.
+func (d *Driver) proposeOnce(ctx context.Context, b *block.Block) error {
 	done, err := d.startProposal(b)
 	if errors.Is(err, errDecided) { // the orderer waits for the ledger, and sees which block is at this height
 		return nil

@@ -1,6 +1,8 @@
 package dissemination
 
 import (
+	"context"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -128,6 +130,34 @@ func TestProposeOfCommittedBlock(t *testing.T) {
 		}
 		if err := d.driver.Propose(d.t.Context(), other); err == nil {
 			t.Error("proposing another block at the same height succeeded")
+		}
+	})
+}
+
+// An orderer that has lost its ledger proposes its locked block as soon as the ledger has the parent. If that is a closing block, the loop
+// may get the proposal before the new rules, with which it discards all blocks above the tip.
+func TestProposalOutlastsAChangeOfTheRules(t *testing.T) {
+	var beforeNewRules func()
+	logger := slog.New(logHook{slog.DiscardHandler, func(message string) {
+		if message == "the network's rules have changed" {
+			beforeNewRules()
+		}
+	}})
+	runHarnessWith(t, harnessConfig{seed: 1, logger: logger}, func(d *harness) {
+		ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
+		defer cancel()
+
+		closing, _ := d.replaceOrderer(d.ledger.Tip())
+		next := d.blockOn(closing.Tip(), d.txs(1))
+		proposed := make(chan error)
+		beforeNewRules = func() {
+			go func() { proposed <- d.driver.Propose(ctx, next) }()
+			time.Sleep(time.Millisecond) // virtual; until the loop has the proposal
+		}
+		d.receive("a", announce(closing, 0))
+
+		if err := <-proposed; err != nil || d.ledger.Tip() != next.Tip() {
+			d.t.Errorf("the chain ends at height %d, want 2; Propose returned %v", d.ledger.Tip().Height, err)
 		}
 	})
 }

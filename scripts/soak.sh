@@ -303,7 +303,7 @@ keys() {
 
 	GRAPEVINE_SOAK=1 GRAPEVINE_FIGURES=1 go test -count=1 -v -run 'InAgents|SlowSigners|WithAnAgent|WithoutASecret|ThroughItsAgent' -timeout 30m ./cmd/peer \
 		-softhsm "$library" -earlier-peer "$earlier/peer"
-	PKCS11_LIBRARY=$library go test -count=1 -run '^TestSoakCommands$/^hsm' ./cmd/internal/manualtest
+	PKCS11_LIBRARY=$library go test -count=1 -v -run '^TestSoakCommands$/^hsm' ./cmd/internal/manualtest
 	exit
 }
 
@@ -476,7 +476,7 @@ while (($#)); do
 	--rollback) rollback=true ;;
 	--long) alone "$@" && long ;;
 	--vulnerabilities) alone "$@" && { vulnerabilities; exit; } ;;
-	--manual) alone "$@" && exec go test -count=1 -run '^TestSoak' -timeout 60m ./cmd/internal/manualtest -third-party ;;
+	--manual) alone "$@" && exec go test -count=1 -v -run '^TestSoak' -timeout 60m ./cmd/internal/manualtest -third-party ;;
 	--ledger) alone "$@" && GRAPEVINE_SOAK=1 exec go test -count=1 -v -run '^TestLargeKill|KilledAtAnyMoment' -timeout 60m ./ledger ./cmd/peer ;;
 	--figures) figures "${@:2}" ;;
 	--orderers) alone "$@" && orderers ;;

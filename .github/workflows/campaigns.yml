@@ -23,7 +23,8 @@ jobs:
     container:
       image: golang:1.26-bookworm
       # Testnets leave orphans to be reaped, some tests mount file systems, and strace attaches to peers whose homes are in /dev/shm.
-      options: --init --shm-size=1g --privileged
+      # Tests of memory limits create cgroups, which get no memory controller in the container's own cgroup namespace.
+      options: --init --shm-size=1g --privileged --cgroupns=host
     timeout-minutes: 240
     strategy:
       fail-fast: false
@@ -75,7 +76,10 @@ jobs:
         run: apt-get update -q && apt-get install -qy --no-install-recommends softhsm2 opensc
       - if: matrix.arguments == '--keys'
         run: micromamba create -y -p /opt/openssh -c conda-forge 'openssh>=10.1' && echo /opt/openssh/bin >>"$GITHUB_PATH"
-      - run: scripts/soak.sh ${{ matrix.arguments }}
+      - run: scripts/soak.sh ${{ matrix.arguments }} 2>&1 | tee "$RUNNER_TEMP/campaign.log"
+        shell: bash # with pipefail
+      - name: No test has skipped itself
+        run: go run ./scripts/suite -campaign-log "$RUNNER_TEMP/campaign.log" -- ${{ matrix.arguments }}
 
   against:
     runs-on: ubuntu-latest

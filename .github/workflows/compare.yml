@@ -4,6 +4,9 @@ name: compare
 on:
   pull_request:
     paths:
+      - block/**
+      - chain/**
+      - coding/**
       - dissemination/**
       - internal/dissemination/**
       - internal/ordering/**

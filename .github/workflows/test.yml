@@ -14,7 +14,8 @@ jobs:
     container:
       image: golang:1.26-bookworm # as root, .ci/run installs what it lacks of Debian's packages
       # Testnets leave orphans to be reaped, Chromium needs more than Docker's 64 MB, and some tests mount file systems.
-      options: --init --shm-size=1g --privileged
+      # Tests of memory limits create cgroups, which get no memory controller in the container's own cgroup namespace.
+      options: --init --shm-size=1g --privileged --cgroupns=host
     timeout-minutes: 90
     strategy:
       fail-fast: false

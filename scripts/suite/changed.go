@@ -93,7 +93,7 @@ func stepsFor(file string) []string {
 	var steps []string
 	switch path.Ext(file) {
 	case ".go":
-		steps = []string{"format"}
+		steps = []string{"format", "vet", "lint"}
 	case ".proto":
 		steps = []string{"generated"}
 	case ".mod", ".sum":

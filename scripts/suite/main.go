@@ -34,7 +34,16 @@ func main() {
 	flag.StringVar(&p.work, "work", "", "directory for the built tests")
 	flag.BoolVar(&p.canDetectRaces, "race", true, "the race detector is available")
 	since := flag.String("changed", "", "run what the changes since this commit affect, instead of steps")
+	campaignLog := flag.String("campaign-log", "", "instead of steps, check this output of scripts/soak.sh for skipped tests; its arguments follow --")
 	flag.Parse()
+
+	if *campaignLog != "" {
+		if err := checkCampaign(*campaignLog, flag.Arg(0)); err != nil {
+			fmt.Fprintln(os.Stderr, "scripts/soak.sh:", err)
+			os.Exit(1)
+		}
+		return
+	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx, p, flag.Args(), *since)
@@ -72,4 +81,15 @@ func run(ctx context.Context, p planner, steps []string, since string) (err erro
 	failures := summarize(os.Stdout, results)
 	unexcused := unexcusedSkips(results, parseExcuses(elsewhere))
 	return errors.Join(failures, reportSkips(os.Stdout, unexcused, os.Getenv("CI") != ""))
+}
+
+// checkCampaign reports the tests that have skipped themselves in a campaign.
+func checkCampaign(log, option string) error {
+	output, err := os.ReadFile(log)
+	if err != nil {
+		return err
+	}
+
+	unexcused := unexcusedSkipsOfCampaign(option, string(output), parseExcuses(elsewhere))
+	return reportSkips(os.Stdout, unexcused, os.Getenv("CI") != "")
 }

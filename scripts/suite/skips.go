@@ -26,6 +26,7 @@ var (
 	testNameLine = regexp.MustCompile(`^=== (?:RUN|CONT|NAME) +(\S+)`)
 	logLine      = regexp.MustCompile(`^ +\S+\.go:\d+: (.*)`)
 	skipLine     = regexp.MustCompile(`^ *--- SKIP: (\S+)`)
+	packageLine  = regexp.MustCompile(`^(?:ok|FAIL)\s+grapevine/(\S+)`) // ends a package's output
 )
 
 // skipsIn returns the skipped tests in the output of go test -v.
@@ -65,18 +66,39 @@ func parseExcuses(table string) (excuses []excuse) {
 	return excuses
 }
 
+func isExcused(s skip, excuses []excuse) bool {
+	return slices.ContainsFunc(excuses, func(e excuse) bool { return e.dir == s.owner && e.tests.MatchString(s.test) })
+}
+
 // unexcusedSkips returns the skipped tests for which no other job is known. Later steps run what -short leaves out.
 func unexcusedSkips(results []*result, excuses []excuse) (unexcused []skip) {
 	for _, r := range results {
 		for _, s := range r.skips {
 			runsLater := r.step == "short" && strings.Contains(s.reason, "-short")
-			runsElsewhere := slices.ContainsFunc(excuses, func(e excuse) bool { return e.dir == s.owner && e.tests.MatchString(s.test) })
-			if !runsLater && !runsElsewhere && !slices.Contains(unexcused, s) {
+			if !runsLater && !isExcused(s, excuses) && !slices.Contains(unexcused, s) {
 				unexcused = append(unexcused, s)
 			}
 		}
 	}
 	return unexcused
+}
+
+// unexcusedSkipsOfCampaign returns the skipped tests in the output of scripts/soak.sh for which no other job is known. Option is the
+// script's first argument.
+func unexcusedSkipsOfCampaign(option, output string, excuses []excuse) []skip {
+	var skips []skip
+	var ofPackage strings.Builder
+	for line := range strings.Lines(output) {
+		ofPackage.WriteString(line)
+		if dir := packageLine.FindStringSubmatch(line); dir != nil {
+			skips = append(skips, skipsIn(dir[1], ofPackage.String())...)
+			ofPackage.Reset()
+		}
+	}
+	skips = append(skips, skipsIn("the campaign's", ofPackage.String())...) // a test program that runs directly names no package
+
+	ofOtherJobs := slices.DeleteFunc(slices.Clone(excuses), func(e excuse) bool { return e.job == "scripts/soak.sh "+option })
+	return slices.DeleteFunc(skips, func(s skip) bool { return isExcused(s, ofOtherJobs) })
 }
 
 // reportSkips prints skipped tests by their reasons. In CI they are an error.

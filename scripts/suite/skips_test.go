@@ -42,6 +42,25 @@ skipped (there is no jq): core TestQuick/part
 	}
 }
 
+func TestCampaignMaySkipOnlyTheTestsOfOtherJobs(t *testing.T) {
+	const output = `=== RUN   TestOwn
+    a_test.go:1: it takes root
+--- SKIP: TestOwn (0.00s)
+--- SKIP: TestOfAnother (0.00s)
+ok  	grapevine/core	0.1s
+--- SKIP: TestOfAnother (0.00s)
+FAIL	grapevine/other	0.1s
+--- SKIP: TestOfAProgram (0.00s)
+`
+	excuses := parseExcuses("core TestOwn scripts/soak.sh --own\ncore TestOfAnother scripts/soak.sh --another\n")
+
+	got := unexcusedSkipsOfCampaign("--own", output, excuses)
+	want := []skip{{"core", "TestOwn", "it takes root"}, {"other", "TestOfAnother", ""}, {"the campaign's", "TestOfAProgram", ""}}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // matches returns the first group of each match of a pattern in a file.
 func matches(t *testing.T, path, pattern string) (groups []string) {
 	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(testkit.Must(os.ReadFile(path))), -1) {

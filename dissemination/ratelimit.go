@@ -54,16 +54,15 @@ const (
 // The minimum interval between two answers to one peer, for small requests that are expensive or have large answers.
 const (
 	// poolInterval is for pool reconciliation. An answer has up to 64 KiB of hashes or a megabyte of transactions,
-	// and takes ten milliseconds to compute if the pool is full. The interval prolongs the comparison of two full
+	// and is costly to compute if the pool is full. The interval prolongs the comparison of two full
 	// pools by a second.
 	poolInterval = 50 * time.Millisecond
-	// diskReadInterval is for transactions of an old block. The whole block is read from the disk, which takes 1.4 ms
-	// for 1 MiB. A peer that needs many old blocks is far behind, and uses catch-up instead.
+	// diskReadInterval is for transactions of an old block. The whole block is read from the disk.
+	// A peer that needs many old blocks is far behind, and uses catch-up instead.
 	diskReadInterval = 50 * time.Millisecond
-	// rangeInterval is for ranges of blocks. Reading a range of 2 MiB takes 5 ms. The interval allows a neighbour 40
-	// MiB or 5,120 small blocks per second, and a peer that catches up asks eight neighbours. In a test with a fifth of
-	// this interval and five peers on two processor cores, four peers that requested ranges as fast as possible used
-	// both cores.
+	// rangeInterval is for ranges of blocks. The interval allows a neighbour 40 MiB or 5,120 small blocks per second,
+	// and a peer that catches up asks eight neighbours. With a much shorter interval, a few neighbours that request
+	// ranges as fast as possible could occupy all processors.
 	rangeInterval = 50 * time.Millisecond
 )
 

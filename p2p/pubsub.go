@@ -149,19 +149,16 @@ const iDontWantBytes = 8 << 10
 // MeshDegree is the number of neighbours to which GossipSub sends a message.
 const MeshDegree = upkeep.MeshDegree
 
-// meshParams returns GossipSub parameters with fewer duplicates than the defaults. At the default
-// degree of 6, each node sends 9.6 times the bytes of a transaction; at degree 4 it sends 5.9 times
-// the bytes. Delivery takes the same time except for the last percent (measured with 20 nodes).
-// MeshDegree is the minimum at which a random graph is connected, and saves another quarter of the bytes.
+// meshParams returns GossipSub parameters with fewer duplicates than the defaults. Duplicates grow with the degree,
+// whereas a low degree delays only the slowest deliveries. MeshDegree is the minimum at which a random graph is connected.
 //
 // With such a low degree, the mesh may exclude a peer for some time: if all other peers have the
-// maximum degree, they prune the peer, which then has to wait until a back-off ends. This happened in
-// every third network of five or six peers: a peer with a degree above Dhi prunes some neighbours at
+// maximum degree, they prune the peer, which then has to wait until a back-off ends. This is common in
+// networks of five or six peers: a peer with a degree above Dhi prunes some neighbours at
 // its next heartbeat, and peers that started together select the same neighbour. So the back-off is as
 // short as possible (GossipSub clears expired back-offs at every 15th heartbeat), and each peer sends
 // IHAVE to one peer outside of its mesh. All other gossip is disabled, since pool reconciliation delivers lost transactions too.
-// With more gossip, peers under load requested messages that were already in flight, and received
-// five copies instead of three.
+// With more gossip, peers under load would request messages that are already in flight.
 func meshParams() pubsub.GossipSubParams {
 	p := pubsub.DefaultGossipSubParams()
 	p.D, p.Dlo, p.Dhi = MeshDegree, MeshDegree, MeshDegree+1
@@ -182,8 +179,7 @@ const unadmittedScore = -100
 
 // gossipScore returns GossipSub's application-specific score of a peer. A negative score keeps a peer out
 // of the mesh. Peers that are not preferred have a negative score if there are enough preferred neighbours.
-// Otherwise an attacker could fill the mesh with identities that forward nothing (with 40 of them, half of
-// the transactions took 23 s).
+// Otherwise an attacker could fill the mesh with identities that forward nothing.
 func (t *linkTable) gossipScore(p peer.ID) float64 {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -9,8 +9,8 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// stallTime is how long an orderer waits for a neighbour that is behind, and whose chain does not grow (a guess). An overloaded peer has
-// needed 7 s for a block, and an orderer that gives up on it then runs away.
+// stallTime is how long an orderer waits for a neighbour that is behind, and whose chain does not grow (a guess). An overloaded peer can
+// need several seconds for a block, and an orderer that gives up on it then runs away.
 const stallTime = 10 * time.Second
 
 // unconfirmed records since when a neighbour has been asked for its height without progress.

@@ -13,9 +13,8 @@ const (
 	// BatchBytes is the size at which a batch is full. It is less than a frame, and large enough that a hundred
 	// transactions share the cost of a message.
 	BatchBytes = 32 << 10
-	// BatchEvery is the longest pause after a batch, and the pause after a batch that all members relay. With twenty nodes on
-	// two cores and 500 tx/s, a message for each transaction took 1.5 cores, and a batch every 100 ms took 0.9 cores. A batch
-	// every 50 ms costs little more and halves the delay.
+	// BatchEvery is the longest pause after a batch, and the pause after a batch that all members relay. Batches save processor
+	// time, and a longer pause would save little more.
 	BatchEvery = 50 * time.Millisecond
 	// The pause after a single transaction is pausePerReceiver for each message that it took, and at least minBatchPause. That is
 	// several times the processor time of the messages, and less than a client needs to see its transaction committed.

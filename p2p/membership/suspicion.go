@@ -51,8 +51,7 @@ type detectorState struct {
 
 // probeTimeout returns how long replies to a probe may take. One second suffices for three successive messages over
 // satellite links. In large networks the time-out is longer: hardly any of the neighbours that are asked is connected to
-// the silent member, but its heartbeat may still arrive by gossip. Among 800 members with a heartbeat every 20 s, there
-// were 1,097 false suspicions with a time-out of one second, and 13 with a time-out of five seconds.
+// the silent member, but its heartbeat may still arrive by gossip.
 func (v *view) probeTimeout() time.Duration { return max(time.Second, v.beatInterval()/4) }
 
 // asker is a neighbour that has probed for a silent member, or that suspects the member. The struct is small, since there can

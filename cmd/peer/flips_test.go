@@ -139,7 +139,7 @@ func openHome(home string, logger *slog.Logger) (node.Config, error) {
 }
 
 // remedy matches errors that say what to do.
-var remedy = regexp.MustCompile(`(?i)\b(put|move|give|remove|rename|run|make|start|want|take|did you mean|see|restore|save)\b`)
+var remedy = regexp.MustCompile(`(?i)\b(put|move|give|remove|rename|run|make|start|want|take|did you mean|see|restore|save|listen on)\b`)
 
 // flip changes one byte of a file, opens the home, and returns what is wrong with the result.
 func (s *flipState) flip(dir, name string, at int64) (outcome string, err error) {

@@ -68,7 +68,7 @@ type process struct {
 	prove   intercept.Prove
 	stopped atomic.Bool // the operator has stopped it, or is doing so
 
-	isStranded atomic.Bool // it has logged that no peer has its next block
+	isStranded atomic.Bool // it has logged that no peer has its next block, or its operator has noticed that
 
 	appTrust           uint64    // its --app-trust, until it is ready
 	isWithoutSnapshots bool      // it has --snapshot-interval 0 --keep all

@@ -43,9 +43,20 @@ func (w *network) checkReadyPeers() {
 		if p.height() != proc.height || p.height() >= w.anchor().height() || !mustFollow || p.needsNewLedger() || !p.isReady() {
 			proc.height, proc.advanced = p.height(), time.Now()
 		} else if time.Since(proc.advanced) > patience {
-			w.stalled("a ready peer stays behind", p)
+			if !p.isStrandedWithOthers() {
+				w.stalled("a ready peer stays behind", p)
+			}
+			proc.isStranded.Store(true) // its operator has compared the heights
 		}
 	}
+}
+
+// isStrandedWithOthers reports whether the anchor has deleted a peer's next block, and at most half of the other peers are ahead. The peer
+// does not believe these, and so logs nothing: see the known limits in docs/spec/catch-up.md.
+func (p *peer) isStrandedWithOthers() bool {
+	others := slices.DeleteFunc(p.w.admitted(), func(other *peer) bool { return other == p })
+	ahead := slices.DeleteFunc(slices.Clone(others), func(other *peer) bool { return other.height() <= p.height() })
+	return 2*len(ahead) <= len(others) && p.height()+1 < p.w.anchor().ledger().Base()
 }
 
 // needsNewLedger reports whether a peer has logged that it cannot catch up, and the anchor has indeed deleted its next block.

@@ -91,12 +91,13 @@ func (s strategy) forgesVotes() bool { return s.Do == vote || s.Do == lead || s.
 // floods reports whether a strategy adds a load of valid transactions that matters. A single large one fills a slow link for as long.
 func (s strategy) floods() bool { return s.Do == push && (s.Txs > 1 || s.Bytes >= largePayload) }
 
-// saturatesLeader reports whether the member floods only the leader of a full mesh, directly or through one other peer, and so fast
+// saturatesLeader reports whether the member floods only the leader of a full mesh, directly or through one other peer at a time, and so fast
 // that a copy for each peer fills the leader's uplink. Half of that suffices if the member also requests blocks.
 func (s setup) saturatesLeader(strategies []strategy) bool {
 	bytesPerSecond := 0
 	for _, x := range strategies {
-		if x.floods() && len(x.Peers) == 1 {
+		passesOnePeer := len(x.Peers) == 1 || x.Rotate && !x.Relay && !x.Gossip
+		if x.floods() && passesOnePeer {
 			bytesPerSecond += x.Txs * (x.Bytes + block.TxOverhead) * 1000 / x.Every
 		}
 	}

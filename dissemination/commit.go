@@ -28,7 +28,8 @@ var errDiscarded = errors.New("the block was discarded")
 // Propose disseminates a block that this peer has created and signed, and returns when the block is durable in this
 // peer's ledger.
 func (d *Driver) Propose(ctx context.Context, b *block.Block) error {
-	// The ledger has a closing block before the loop has its rules. So a block that follows them can reach the loop too early.
+	// The ledger commits a change of the rules before the loop applies it, and the loop then discards all uncommitted blocks.
+	// A block that was proposed in between has to be proposed again.
 	for {
 		if err := d.proposeOnce(ctx, b); !errors.Is(err, errDiscarded) {
 			return err

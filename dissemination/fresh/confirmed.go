@@ -10,7 +10,7 @@ import (
 )
 
 // stallTime is how long an orderer waits for a neighbour that is behind, and whose chain does not grow (a guess). An overloaded peer can
-// need several seconds for a block, and an orderer that gives up on it then runs away.
+// need several seconds for a block, and falls further behind if the orderer stops waiting for it.
 const stallTime = 10 * time.Second
 
 // unconfirmed records since when a neighbour has been asked for its height without progress.

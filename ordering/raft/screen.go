@@ -117,8 +117,8 @@ func (l *raftLog) contradicts(index, term uint64) bool {
 	return err == nil && own != term && index <= l.hard.GetCommit()
 }
 
-// baseOmits reports whether the log's base covers an entry's index, but ends below the entry's block. Then the base is forged, or the
-// entry is. An orderer with such a base would confirm the entry, and never sign its block.
+// baseOmits reports whether the log's snapshot covers an entry's index, but ends below the entry's block. Then one of the two is forged.
+// Without this check, the orderer would acknowledge the entry, and never sign its block.
 func (l *raftLog) baseOmits(e *raftpb.Entry) bool {
 	if e.GetIndex() > l.base.Index {
 		return false

@@ -19,7 +19,7 @@ func TestReleasedCommands(t *testing.T) {
 }
 
 // The first release's commands for scenarios are this program's: peer finds it beside itself, and hands them on.
-func TestPeerHandsScenariosOn(t *testing.T) {
+func TestReleasedScenarioCommandsAreHandedOn(t *testing.T) {
 	program.Path(t)
 	r := built.Run(t, "sim", "list", "-o", "json").Want(t, cli.ExitOK, "use lab list")
 	clitest.CheckReleasedJSON(t, "peer sim list", r.Out)

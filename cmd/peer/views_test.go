@@ -207,6 +207,14 @@ func (r *drawnRun) checkLivePages(runner pageRunner, watched int, stories []stor
 	var pages []shownPage
 	lack := func() string {
 		pages = runner.open("")
+
+		// A peer that has just started knows only itself, and its page keeps that list of members until the next poll.
+		for height, b := range pages[0].Blocks {
+			if len(b.Cells) < len(ids) {
+				return fmt.Sprintf("the page that has watched has %d cells for block %d, want %d; its trouble: %q", len(b.Cells), height, len(ids), pages[0].Trouble)
+			}
+		}
+
 		for at, page := range pages[1:] {
 			for _, f := range remembered {
 				isShown := page.Blocks[f.Height].partOf(ids[f.Peer]).FinalMs != nil

@@ -298,6 +298,18 @@ func TestOffersAreNotTrustedTwice(t *testing.T) {
 	}
 }
 
+func TestOfferOfANeighbourThatHasSentShardsIsPreferred(t *testing.T) {
+	b := &entry{stats: blockStats{senders: map[wire.PeerID]int{"sender": 1}}}
+	offerOf := func(p wire.PeerID) *neighbourLeaves { return &neighbourLeaves{from: &neighbour{id: p}} }
+
+	if !b.better(offerOf("sender"), offerOf("idle"), 5) || b.better(offerOf("idle"), offerOf("sender"), -5) {
+		t.Error("a neighbour that has sent nothing is preferred because fewer leaves are requested from it")
+	}
+	if !b.better(offerOf("idle"), offerOf("other"), -1) || b.better(offerOf("idle"), offerOf("other"), 1) {
+		t.Error("of two neighbours that have sent nothing, the one with fewer requested leaves is not preferred")
+	}
+}
+
 const offerGapMs = int(gatherDelay/time.Millisecond) + 1
 
 // Shards that a neighbour lacks are offered to it when they arrive at this peer later.

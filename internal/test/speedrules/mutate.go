@@ -104,7 +104,7 @@ func parsePackage(dir string) (*source, error) {
 func (s *source) addSwitch(rule, name, value string) error {
 	var found []definition
 	for _, d := range s.definitions() {
-		if name == d.name || name == d.owner+"."+d.name {
+		if d.isCalled(name) {
 			found = append(found, d)
 		}
 	}
@@ -140,6 +140,15 @@ type definition struct {
 	name  string
 	owner string // the type of a method, or the function of a variable
 	node  ast.Node
+}
+
+func (d definition) isCalled(name string) bool { return name == d.name || name == d.fullName() }
+
+func (d definition) fullName() string {
+	if d.owner == "" {
+		return d.name
+	}
+	return d.owner + "." + d.name
 }
 
 func (s *source) definitions() (list []definition) {

@@ -49,19 +49,26 @@ func (r Rule) ID() string { return path.Base(r.Dir) + "." + r.Name }
 // ClaimsGain reports whether the figure has to get worse without the rule.
 func (r Rule) ClaimsGain() bool { return r.NoGain == "" && r.Unmeasured == "" }
 
-// Table reads all rows. Root is the module's directory.
-func Table(root string) (rules []Rule, err error) {
+// Package is a file of the table.
+type Package struct {
+	// Dir is the package, from the module's root.
+	Dir   string `toml:"package"`
+	Rules []Rule `toml:"rule"`
+	// OtherConditions has the functions that return a bool and are no rules for speed: facts, bounds, rules of the protocol, and parts of a
+	// rule that has its row. A method's type precedes its name, with a dot.
+	OtherConditions []string `toml:"other_conditions"`
+}
+
+// Packages reads all files of the table. Root is the module's directory.
+func Packages(root string) (packages []Package, err error) {
 	files, err := dirglob.Match(filepath.Join(root, "internal/test/speedrules/table"), "*.toml")
 	if err != nil {
 		return nil, err
 	}
 
 	for _, file := range files {
-		var content struct {
-			Package string `toml:"package"`
-			Rules   []Rule `toml:"rule"`
-		}
-		meta, err := toml.DecodeFile(file, &content)
+		var p Package
+		meta, err := toml.DecodeFile(file, &p)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
@@ -69,12 +76,21 @@ func Table(root string) (rules []Rule, err error) {
 			return nil, fmt.Errorf("%s: unknown keys %v", file, unknown)
 		}
 
-		for _, r := range content.Rules {
-			r.Dir = content.Package
-			rules = append(rules, r)
+		for i := range p.Rules {
+			p.Rules[i].Dir = p.Dir
 		}
+		packages = append(packages, p)
 	}
-	return rules, nil
+	return packages, nil
+}
+
+// Table reads all rows.
+func Table(root string) (rules []Rule, err error) {
+	packages, err := Packages(root)
+	for _, p := range packages {
+		rules = append(rules, p.Rules...)
+	}
+	return rules, err
 }
 
 // Locate returns the argument of scenario.Find for the name of a rule's scenario.

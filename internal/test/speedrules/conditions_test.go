@@ -11,13 +11,13 @@ import (
 	"grapevine/internal/test/testkit"
 )
 
-// fewHeuristics has the packages whose conditions are not listed: two drivers, and a core of consensus.
-var fewHeuristics = []string{"dissemination", "p2p", "internal/ordering/bft"}
+// exemptPackages need not list their boolean functions, since few of those are heuristics: two do I/O, and one is the BFT consensus.
+var exemptPackages = []string{"dissemination", "p2p", "internal/ordering/bft"}
 
-// A heuristic cannot stay out of the table unnoticed if it is a function that returns a bool.
+// Each boolean function has a row or is among other_conditions, so that a new heuristic is not forgotten.
 func TestEveryConditionIsARuleOrIsListedAsNone(t *testing.T) {
 	for _, p := range testkit.Must(Packages(root)) {
-		if slices.Contains(fewHeuristics, p.Dir) {
+		if slices.Contains(exemptPackages, p.Dir) {
 			continue
 		}
 
@@ -48,7 +48,7 @@ func conditionsWithoutRow(t *testing.T, p Package) (names []string) {
 
 	for _, d := range s.definitions() {
 		isInvariant := filepath.Base(s.positions.Position(d.node.Pos()).Filename) == "invariants.go"
-		hasRow := slices.ContainsFunc(inRows, d.isCalled)
+		hasRow := slices.ContainsFunc(inRows, d.hasName)
 		if returnsBool(d.node) && !isInvariant && !hasRow {
 			names = append(names, d.fullName())
 		}

@@ -104,7 +104,7 @@ func parsePackage(dir string) (*source, error) {
 func (s *source) addSwitch(rule, name, value string) error {
 	var found []definition
 	for _, d := range s.definitions() {
-		if d.isCalled(name) {
+		if d.hasName(name) {
 			found = append(found, d)
 		}
 	}
@@ -142,7 +142,7 @@ type definition struct {
 	node  ast.Node
 }
 
-func (d definition) isCalled(name string) bool { return name == d.name || name == d.fullName() }
+func (d definition) hasName(name string) bool { return name == d.name || name == d.fullName() }
 
 func (d definition) fullName() string {
 	if d.owner == "" {

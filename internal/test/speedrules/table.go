@@ -21,7 +21,7 @@ import (
 
 // Rule is a row of the table.
 type Rule struct {
-	// Dir is the package, from the module's root.
+	// Dir is the package's directory, relative to the module's root.
 	Dir string `toml:"-"`
 	// Name is the function, the local variable or the constant. If that is ambiguous, its type or its function precedes it, with a dot.
 	Name string `toml:"name"`
@@ -49,13 +49,13 @@ func (r Rule) ID() string { return path.Base(r.Dir) + "." + r.Name }
 // ClaimsGain reports whether the figure has to get worse without the rule.
 func (r Rule) ClaimsGain() bool { return r.NoGain == "" && r.Unmeasured == "" }
 
-// Package is a file of the table.
+// Package is the part of the table for one Go package, read from one TOML file.
 type Package struct {
-	// Dir is the package, from the module's root.
+	// Dir is the package's directory, relative to the module's root.
 	Dir   string `toml:"package"`
 	Rules []Rule `toml:"rule"`
-	// OtherConditions has the functions that return a bool and are no rules for speed: facts, bounds, rules of the protocol, and parts of a
-	// rule that has its row. A method's type precedes its name, with a dot.
+	// OtherConditions lists the boolean functions that need no row: queries of state, resource limits, checks that the protocol requires,
+	// and helpers of a rule that has a row. A method is written as Type.method.
 	OtherConditions []string `toml:"other_conditions"`
 }
 
